@@ -17,9 +17,9 @@ module commits {
     "responsesInOrder",
     "readNeedsTerm",
     "foundEntriesAreNotResent",
-    "claimNeedsDeadOwner",
-    "claimNeedsSameRecord",
-    "journalIsReadAfterClaim",
+    "takeNeedsDeadOwner",
+    "takeNeedsSameRecord",
+    "journalIsReadAfterTake",
     "handoverFreezesSlot"
   )
 
@@ -219,27 +219,27 @@ module commits {
   action look(t: int): bool = {
     val w = workers.get(t)
     val seen = { owner: store.owner, recordRevision: store.recordRevision, last: newest }
-    all { w.phase == "idle", changeWorker(t, { ...w, phase: "claiming", seen: seen }) }
+    all { w.phase == "idle", changeWorker(t, { ...w, phase: "taking", seen: seen }) }
   }
 
-  /// One transaction. The claiming term may be over already: such an owner can't commit.
-  action claim(t: int): bool = {
+  /// One transaction. The taking term may be over already: such an owner can't commit.
+  action take(t: int): bool = {
     val w = workers.get(t)
     val isOwnerGone = w.seen.owner == NOBODY or not(store.keys.get(w.seen.owner).isAlive)
     val isSameRecord = w.seen.recordRevision == store.recordRevision
-    val claimed = { ...store, owner: t, recordRevision: store.recordRevision + 1 }
+    val taken = { ...store, owner: t, recordRevision: store.recordRevision + 1 }
     all {
-      w.phase == "claiming",
-      isOwnerGone or not(has("claimNeedsDeadOwner")),
-      if (isSameRecord or not(has("claimNeedsSameRecord")))
-        change(claimed, t, { ...w, phase: "recovering" }, Set(), Set())
+      w.phase == "taking",
+      isOwnerGone or not(has("takeNeedsDeadOwner")),
+      if (isSameRecord or not(has("takeNeedsSameRecord")))
+        change(taken, t, { ...w, phase: "recovering" }, Set(), Set())
       else changeWorker(t, { ...w, phase: "idle" }),
     }
   }
 
   action recover(t: int): bool = {
     val w = workers.get(t)
-    val last = if (has("journalIsReadAfterClaim")) newest else w.seen.last
+    val last = if (has("journalIsReadAfterTake")) newest else w.seen.last
     all { w.phase == "recovering", changeWorker(t, { ...w, phase: "serving", last: last }) }
   }
 
@@ -252,7 +252,7 @@ module commits {
       { nondet t = TERMS.oneOf() respond(t) },
       { nondet t = TERMS.oneOf() all { die > 5, resolve(t) } },
       { nondet t = TERMS.oneOf() all { die == 1 and TERMS.filter(u => store.keys.get(u).isAlive).size() > 1, evict(t) } },
-      { nondet t = TERMS.oneOf() any { look(t), claim(t), recover(t), wake(t) } },
+      { nondet t = TERMS.oneOf() any { look(t), take(t), recover(t), wake(t) } },
     }
   }
 
@@ -296,8 +296,8 @@ module commits {
   observation withoutResponsesInOrder = not(has("responsesInOrder") or acknowledgedIsKept)
   observation withoutReadNeedsTerm = not(has("readNeedsTerm") or tokensRise)
   observation withoutFoundEntriesAreNotResent = not(has("foundEntriesAreNotResent") or tokensRise)
-  observation withoutClaimNeedsDeadOwner = not(has("claimNeedsDeadOwner") or oneWriter)
-  observation withoutClaimNeedsSameRecord = not(has("claimNeedsSameRecord") or oneWriter)
-  observation withoutJournalIsReadAfterClaim = not(has("journalIsReadAfterClaim") or acknowledgedIsKept)
+  observation withoutTakeNeedsDeadOwner = not(has("takeNeedsDeadOwner") or oneWriter)
+  observation withoutTakeNeedsSameRecord = not(has("takeNeedsSameRecord") or oneWriter)
+  observation withoutJournalIsReadAfterTake = not(has("journalIsReadAfterTake") or acknowledgedIsKept)
   observation withoutHandoverFreezesSlot = not(has("handoverFreezesSlot") or oneWriter)
 }

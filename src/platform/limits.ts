@@ -332,7 +332,7 @@ export const LIMITS = {
   /** If a worker could not read a shard for this long, the leases of all workers may have expired. */
   outageMsMin: 2_500,
   /** After such an outage, successors leave the slots of ended terms to their workers for this long. */
-  reclaimMs: 1_500,
+  retakeMs: 1_500,
   /** Checkpoints of this size are worth loading in the background, and after a start or outage by all workers. */
   largeLoadBytesMin: 4 * MiB,
   /** A starting worker waits 1 ms for other processes for this many bytes, which is a fraction of their load time. */
@@ -410,7 +410,7 @@ export const LIMITS = {
   changedTermsMax: 500,
   /** A worker reads a shard itself if the first worker is silent for this long: well before a lease ends. */
   feedSilenceMs: 2_000,
-  /** The interval for slot records while slots lack a living owner and the watch shows no claims. */
+  /** The interval for slot records while slots lack a living owner and the watch shows no new one. */
   recordPollOrphanedMs: 1_000,
   recordPollMs: 10_000,
   /**
@@ -734,7 +734,7 @@ export const LIMITS = {
   /** How many processes probe a shard with which another one has trouble, and how often. */
   shardProbers: 3,
   shardProbeMs: 150,
-  /** How long a starting process waits for other processes to claim their slots: a lease, and a little more. */
+  /** How long a starting process waits for other processes to take their slots: a lease, and a little more. */
   awaitOwnersMs: 6_000,
   /** A slot that has had no owner for this long is reported: a failover takes about a second once the lease has ended. */
   unownedAfterMs: 10_000,
@@ -878,7 +878,7 @@ export const LIMITS = {
   /** Each place reserves 4,096 slot numbers, and the journal format allows 65,536. */
   placesMax: 16,
   /**
-   * Slots of a new multi-region place. Takeover time grows with the number of slots, because each claim
+   * Slots of a new multi-region place. Takeover time grows with the number of slots, because each transaction
    * crosses regions.
    */
   slotsOverRegions: 512,

@@ -249,7 +249,7 @@ export class Nemesis {
     cluster.reweigh(weights, this.random.pick([10, 50, 1_000]));
   }
 
-  /** Often a process starts meanwhile, so that the writes which begin terms and claim slots are slow, too. */
+  /** Often a process starts meanwhile, so that the writes which begin terms and take slots are slow, too. */
   private slowDisk(machine: number, store: ModelStore): void {
     store.slowWrites = this.random.pick([0.1, 0.5, 1]);
     this.later(100, 4_000, `${store.name} is fast`, () => void (store.slowWrites = 0));
@@ -328,7 +328,7 @@ export class Nemesis {
     const [first] = events;
     if (isPut(first, 'holdfast/slot/') && this.random.chance(0.1)) {
       const key = termKey(decodeSlotRecord(first.value!).owner!);
-      this.later(0, 30, `claimer ${key} ends`, () => store.endLease(store.leaseOf(key), 'nemesis'));
+      this.later(0, 30, `taker ${key} ends`, () => store.endLease(store.leaseOf(key), 'nemesis'));
     }
     for (const process of events.length === 1 ? this.cluster.processes : [])
       for (const { domain, connections } of process.workers) {

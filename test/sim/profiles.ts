@@ -124,7 +124,7 @@ export interface Profile {
   readonly limits?: LimitChoices;
   /** Number of slots whose checkpoints have several chunks. */
   readonly largeSlots?: number;
-  /** Faults also strike at claims, at rewrites of a term key, and while a move is finished. */
+  /** Faults also strike while slots are taken, at rewrites of a term key, and while a move is finished. */
   readonly provokesRaces?: boolean;
   /** One lock gets a very long queue. */
   readonly hasHerd?: boolean;
@@ -629,7 +629,7 @@ export const PROFILES = {
       commitFailuresMin: [2],
     },
   },
-  /** All terms end together, so workers reclaim the slots that they have kept, or share a full load. */
+  /** All terms end together, so workers retake the slots that they have kept, or share a full load. */
   outages: {
     faults: { endAllLeases: 10, deaf: 3, restartAll: 1, kill: 2, reweigh: 1 },
     everyMs: 900,
@@ -640,7 +640,7 @@ export const PROFILES = {
       journalBytesMax: [0, 500, 20_000],
       journalTrimBytes: [100],
       outageMsMin: [300, 2_500],
-      reclaimMs: [300],
+      retakeMs: [300],
     },
   },
 } as const satisfies Record<string, Profile>;

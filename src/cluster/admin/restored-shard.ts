@@ -216,7 +216,7 @@ async function raise(
   const stored = locations.map(({ slot, record = NEW_SLOT }) => ({ slot, record }));
   const onDamaged: OnDamaged = (key, error) => warn?.(describeDamaged(key, error));
   let next = 0;
-  for await (const { slot, claimed: before } of loadSlots(store, stored, clock, onDamaged)) {
+  for await (const { slot, taken: before } of loadSlots(store, stored, clock, onDamaged)) {
     const { epoch, modRevision } = locations[next++];
     // Only a wrong clock can give a floor that the counter has already reached.
     slot.counter = slot.counter < floor ? floor : slot.counter + RAISE;

@@ -165,7 +165,7 @@ export class Routing {
     this.wantedSlots.listener = listener;
   }
 
-  /** Peers need not know these slots, because renewals are forwarded as soon as their slot is claimed. */
+  /** Peers need not know these slots, because renewals are forwarded as soon as their slot is taken. */
   onRenewingSlots(listener: (slots: Uint16Array) => void): void {
     this.renewingSlots.listener = listener;
   }

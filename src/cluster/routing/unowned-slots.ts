@@ -79,7 +79,7 @@ export class UnownedSlots {
     this.failures.set(shard, { reason, detail, endsAt, at: now });
   }
 
-  /** After the wait that follows a recovery, the workers get the time of a failover to claim the slots. */
+  /** After the wait that follows a recovery, the workers get the time of a failover to take the slots. */
   shardReturned(shard: string): void {
     if (this.failures.get(shard)?.endsAt === undefined) return;
     this.failures.delete(shard);
@@ -116,12 +116,11 @@ export class UnownedSlots {
     const groups = new Map<string, Cause & { slots: number; forMs: number }>();
     for (const slot of slots) {
       const owner = this.ownership.map.at(slot);
-      const isClaimed = owner?.info !== undefined;
-      const key = `${owner?.shard} ${isClaimed}`;
+      const isTaken = owner?.info !== undefined;
+      const key = `${owner?.shard} ${isTaken}`;
       let group = groups.get(key);
       if (group === undefined) {
-        const cause =
-          owner === undefined ? this.causeWithoutShard() : this.cause(owner.shard, isClaimed, now);
+        const cause = owner === undefined ? this.causeWithoutShard() : this.cause(owner.shard, isTaken, now);
         group = { ...cause, slots: 0, forMs: 0 };
         groups.set(key, group);
       }
@@ -131,13 +130,13 @@ export class UnownedSlots {
     return [...groups.values()];
   }
 
-  /** @param isClaimed the slots' records name a live term of this process */
-  private cause(index: number, isClaimed: boolean, now: number): Cause {
+  /** @param isTaken the slots' records name a live term of this process */
+  private cause(index: number, isTaken: boolean, now: number): Cause {
     const shard = this.shards[index];
     if (shard === '') return this.causeWithoutShard();
     if (this.ownership.isShardDown(index)) return this.outage([shard]);
-    const reason = isClaimed
-      ? `a worker of this process has claimed them in shard ${shard}, but has not loaded them`
+    const reason = isTaken
+      ? `a worker of this process has taken them in shard ${shard}, but has not loaded them`
       : `their owner in shard ${shard} has ended, and no worker has taken them over`;
     const failure = this.failures.get(shard);
     const isRecent = failure !== undefined && now - failure.at < LIMITS.unownedAfterMs;
@@ -149,7 +148,7 @@ export class UnownedSlots {
     if (down.length > 0) return this.outage(down);
     const names = this.shards.filter((name) => name !== '').join(', ');
     const reason =
-      `no worker has claimed them in any shard (${names}): ` +
+      `no worker has taken them in any shard (${names}): ` +
       'their shard may be missing from the shards file, or may have lost its data';
     return { shard: undefined, reason, detail: reason };
   }

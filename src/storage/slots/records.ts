@@ -34,7 +34,7 @@ export const LOST_KEY = `${PREFIX}slot-lost`;
 export const GIVEN_UP_PREFIX = `${PREFIX}given-up/`;
 /** Votes to evict a process (worker/term/eviction/eviction.ts). */
 const VOTE_PREFIX = `${PREFIX}slot-vote/`;
-/** The last eviction of each process. Writing it wakes all workers, so that they claim the slots. */
+/** The last eviction of each process. Writing it wakes all workers, so that they take the slots. */
 export const EVICTED_PREFIX = `${PREFIX}slot-evicted/`;
 /** See `begunKey`. Through these keys, the watch of the slot records shows when terms begin and expire. */
 export const BEGUN_PREFIX = `${PREFIX}slot-begun/`;
@@ -185,7 +185,7 @@ export interface SlotRecord {
   readonly owner: string | null;
   /**
    * Set when the slot has no owner: the term that it was handed to. While that term
-   * lives, no other may claim the slot.
+   * lives, no other may take the slot.
    */
   readonly next: string | null;
   readonly checkpoint: CheckpointRef | null;
@@ -328,7 +328,7 @@ type StoredSlotRecord = Omit<SlotRecord, 'next' | 'checkpoint'> & {
 };
 
 /**
- * Caches the last decoded slot record. Slots that are new, or were claimed together, have identical
+ * Caches the last decoded slot record. Slots that are new, or were taken together, have identical
  * records.
  */
 let lastSlotRecord = { text: '', record: NEW_SLOT };

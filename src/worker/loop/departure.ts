@@ -30,7 +30,7 @@ export class Departure {
   private readonly terms: Terms;
   /** When the handover began (monotonic ms). Undefined before that. */
   private begunAt: number | undefined;
-  /** The slots that no other term had claimed at the last step, and when that number last changed. */
+  /** The slots that no other term had taken at the last step, and when that number last changed. */
   private left = { slots: 0, since: 0 };
   private loggedAt = 0;
 

@@ -396,7 +396,7 @@ export class ShardWorker {
     this.attached.leave(this.ownedSlots.values(), this.intake.rejections, this.host.clock.now());
     this.intake.sendRejections();
     this.host.slots.dropTerm(this, term.id);
-    const { copies } = this.ownership.claimer;
+    const { copies } = this.ownership.taker;
     if (violation || this.report.stopping) copies.dropAll();
     else copies.termEnded([...this.ownedSlots.values()], end);
     this.ownedSlots.clear();
@@ -450,7 +450,7 @@ export class ShardWorker {
 
   private stopBackgroundWork(): Promise<void> {
     this.drain();
-    for (const part of [this.follower, this.tasks, this.ownership.claimer, this.evictor]) part?.stop();
+    for (const part of [this.follower, this.tasks, this.ownership.taker, this.evictor]) part?.stop();
     this.view.slots.close();
     return this.termLoop.stop();
   }

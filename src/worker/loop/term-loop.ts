@@ -45,7 +45,7 @@ interface Shard extends ShardWith<
   readonly ownership: OwnershipLoop;
   readonly defence: Pick<EvictionDefence, 'isOnProbation'>;
   readonly publisher: Pick<OwnerMapPublisher, 'publishTerms'> | undefined;
-  readonly ttls: Pick<ShardTtls, 'beforeClaims'>;
+  readonly ttls: Pick<ShardTtls, 'beforeTaking'>;
   readonly tasks: Pick<Scheduler, 'runDue'>;
   readonly observer: TermObserver;
   begin(term: Term): void;
@@ -187,7 +187,7 @@ export class TermLoop {
       isWanted: () => this.isCurrent(term),
       beforePlan: () => this.show(),
       planned: () => tasks.runDue(),
-      beforeClaims: () => ttls.beforeClaims(view.slots.records.values()),
+      beforeTaking: () => ttls.beforeTaking(view.slots.records.values()),
       failed: (error) => this.failed(error),
     });
   }
@@ -222,8 +222,8 @@ export class TermLoop {
   private pollMs(): number {
     const { ownership, view, store } = this.shard;
     if (ownership.areWorkersMissing) return WORKERS_POLL_MS;
-    // A failed claim is retried after the next refresh, so that must come soon.
-    if (ownership.claimer.isDue) return LIMITS.termPollMs;
+    // A failed attempt to take slots is retried after the next refresh, so that must come soon.
+    if (ownership.taker.isDue) return LIMITS.termPollMs;
     if (view.slots.isFed) return Infinity;
     return pollMsOf(
       view,
@@ -235,8 +235,8 @@ export class TermLoop {
   private failed(error: unknown): void {
     const { report, view, ownership } = this.shard;
     if (error instanceof ContractViolation) return this.shard.loseTerm(error);
-    if (error instanceof ShardHalted) ownership.claimer.halted();
-    ownership.claimer.request();
+    if (error instanceof ShardHalted) ownership.taker.halted();
+    ownership.taker.request();
     view.distrust();
     view.reschedule();
     if (error instanceof ShardHalted && error.servedAt !== undefined) report.waiting(error.servedAt);

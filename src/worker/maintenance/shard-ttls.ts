@@ -5,7 +5,7 @@
  * - While all processes on all shards record TTLs, one worker adds the elapsed time to `keptMs`.
  * - When a process is found that doesn't record TTLs, `keptMs` is reset to 0.
  *
- * Such a process is detected while its term lives, or when one of its former slots is claimed.
+ * Such a process is detected while its term lives, or when one of its former slots is taken.
  */
 import { LIMITS } from '../../platform/limits.ts';
 import {
@@ -78,8 +78,8 @@ export class ShardTtls {
     this.hasOlder = hasOlder;
   }
 
-  /** Call this before claiming slots, because a claim overwrites the previous owner. @throws ShardError */
-  async beforeClaims(records: Iterable<{ readonly record: SlotRecord }>): Promise<void> {
+  /** Call this before taking slots, which overwrites their previous owner. @throws ShardError */
+  async beforeTaking(records: Iterable<{ readonly record: SlotRecord }>): Promise<void> {
     const owners = new Set<string>();
     for (const { record } of records) {
       const last = ownerToLookUp(record);

@@ -1,5 +1,5 @@
 /**
- * Plans which of this worker's slots are handed to which other term, and determines which term may claim
+ * Plans which of this worker's slots are handed to which other term, and determines which term may take
  * slots that have no owner.
  */
 import { LIMITS, timeLimits } from '../../platform/limits.ts';

@@ -60,7 +60,7 @@ export class World implements ModelHost {
     return this.workers.find((worker) => worker.term === term);
   }
 
-  claim(slot: number): void {
+  take(slot: number): void {
     const record = this.slots[slot];
     const successor = this.workerOf(record.next);
     if (record.owner !== undefined || successor === undefined) return;

@@ -45,7 +45,7 @@ async function step(world: World, choices: Choices): Promise<void> {
   if (action < 76) return choices.of([...process.links.values()])?.arrive();
   if (action < 84) return choices.of([...process.links.values()])?.responseArrives();
   if (action < 88) return world.handOver(slot, worker);
-  if (action < 93) return world.claim(slot);
+  if (action < 93) return world.take(slot);
   if (action < 94) return world.takeOver(slot, worker);
   if (action < 95) return world.endTerm(worker);
   if (action < 97) return world.connect(process, choices.of(world.processes));
@@ -65,7 +65,7 @@ async function settle(world: World): Promise<void> {
   }
   for (let round = 0; round < 60; round++) {
     for (const [slot] of world.slots.entries()) {
-      world.claim(slot);
+      world.take(slot);
       world.takeOver(slot, world.workers[slot]);
     }
     for (const process of world.processes) {

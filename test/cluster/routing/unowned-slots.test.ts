@@ -56,7 +56,7 @@ function start() {
       }
     },
     /** The records of the shard's slots name a live term of `process`. */
-    claim(shard: string, process: string): void {
+    take(shard: string, process: string): void {
       const id = `${process} in ${shard}`;
       const term = { id, process, address: '', version: '', worker: 0, state: 'serving' } as const;
       routing.terms({ kind: 'terms', shard, terms: [term] });
@@ -81,7 +81,7 @@ it('reports nothing for failovers, however many follow each other', () => {
   for (let i = 0; i < 5; i++) {
     process.endTerms('s1');
     process.pass(LIMITS.unownedAfterMs - 2 * LIMITS.unownedCheckMs);
-    process.claim('s1', `other ${i}`);
+    process.take('s1', `other ${i}`);
     process.pass(LIMITS.unownedCheckMs);
   }
   expect(process.log).toEqual([]);
@@ -98,7 +98,7 @@ it('does not count the time for which the process was paused', () => {
 it('reports slots that nobody takes over, once a minute, until they are served', () => {
   const process = start();
   process.serve('s0');
-  process.claim('s1', 'other');
+  process.take('s1', 'other');
   process.endTerms('s1');
   process.pass(OVERDUE_MS);
   const reason = 'their owner in shard s1 has ended, and no worker has taken them over';
@@ -118,7 +118,7 @@ it('reports slots that nobody takes over, once a minute, until they are served',
 it('gives the error of a worker that fails to load its slots, but not to callers without a key', () => {
   const process = start();
   process.serve('s0');
-  process.claim('s1', 'me');
+  process.take('s1', 'me');
   process.pass(OVERDUE_MS / 2);
   process.report('s1', 'it fails', 'entry 7 is malformed');
   process.report('s1');
@@ -139,7 +139,7 @@ it('blames a shard that is down, and otherwise the shards file, for slots that i
   expect(process.log[1]).toContain('missing from the shards file');
 });
 
-it('logs no error for the wait after a recovery, unless the slots stay unclaimed after it', () => {
+it('logs no error for the wait after a recovery, unless the slots stay without an owner after it', () => {
   const process = start();
   process.serve('s0');
   process.report('s1', 'waiting until noon', 'waiting until noon', OVERDUE_MS);

@@ -60,8 +60,8 @@ export const MOVE_MUTATIONS: readonly Mutation[] = [
     seeds: 100,
   },
   {
-    name: 'a worker reclaims a slot that it is moving to another shard',
-    file: 'src/worker/ownership/slot-claimer.ts',
+    name: 'a worker retakes a slot that it is moving to another shard',
+    file: 'src/worker/ownership/slot-taker.ts',
     find: ' || host.slots.keeps(slot)',
     replace: '',
     tests: 'test/worker/ownership/takeover/takeover.test.ts',
@@ -149,7 +149,7 @@ export const MOVE_MUTATIONS: readonly Mutation[] = [
     tests: 'test/storage/slots/longest-ttl.test.ts',
   },
   {
-    name: 'recorded TTLs are trusted after claiming slots from an older version',
+    name: 'recorded TTLs are trusted after taking slots from an older version',
     file: 'src/worker/maintenance/shard-ttls.ts',
     find: 'if (found.length > 0 && ',
     replace: 'if (found.length < 0 && ',

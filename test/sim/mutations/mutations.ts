@@ -128,7 +128,7 @@ export const MUTATIONS: readonly Mutation[] = [
     seeds: 20,
   },
   {
-    name: 'two terms can claim a slot at the same time',
+    name: 'two terms can take a slot at the same time',
     file: 'src/worker/ownership/takeover/takeover.ts',
     find: 'compares.push({ key: slotKey(slot), modRevision });',
     replace: 'compares.push({ key: termKey(me.term), modRevision: 0 }), compares.pop(), void modRevision;',
@@ -136,7 +136,7 @@ export const MUTATIONS: readonly Mutation[] = [
     seeds: 300,
   },
   {
-    name: 'a term that has ended without noticing claims its own slots again',
+    name: 'a term that has ended without noticing takes its own slots again',
     file: 'src/worker/ownership/takeover/takeover.ts',
     find: 'if (me.isServing(slot)) continue;',
     replace: 'if (me.isServing(slot) && record.owner === me.term) continue;',
@@ -305,7 +305,7 @@ export const MUTATIONS: readonly Mutation[] = [
     seeds: 10,
   },
   {
-    name: 'a slot is claimed by a term other than the one it was handed to',
+    name: 'a slot is taken by a term other than the one it was handed to',
     file: 'src/worker/ownership/takeover/takeover.ts',
     find: '  if (me.onlyHandedOver) return false;',
     replace:

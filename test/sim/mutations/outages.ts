@@ -87,7 +87,7 @@ export const OUTAGE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'copies survive a halt',
     file: 'src/worker/loop/term-loop.ts',
-    find: 'ownership.claimer.halted()',
+    find: 'ownership.taker.halted()',
     replace: 'void 0',
     ...BY_KEPT,
   },
@@ -101,13 +101,13 @@ export const OUTAGE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'the first worker to return after an outage takes all slots',
     file: 'src/worker/ownership/takeover/arrival.ts',
-    find: 'sinceMs < LIMITS.reclaimMs',
+    find: 'sinceMs < LIMITS.retakeMs',
     replace: 'false',
     ...BY_KEPT,
   },
   {
-    name: 'a term claims slots after its lease has expired',
-    file: 'src/worker/ownership/slot-claimer.ts',
+    name: 'a term takes slots after its lease has expired',
+    file: 'src/worker/ownership/slot-taker.ts',
     find: 'term.whileLeased',
     replace: '[]',
     ...BY_KEPT,
@@ -121,7 +121,7 @@ export const OUTAGE_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'renewals wait like any other request',
-    file: 'src/worker/ownership/slot-claimer.ts',
+    file: 'src/worker/ownership/slot-taker.ts',
     find: 'host.renewing.has(slot)',
     replace: 'false',
     ...BY_ARRIVAL,

@@ -162,7 +162,7 @@ describe('a commit that keeps failing', () => {
   });
 });
 
-it('claims of slots that keep failing are reported with their cause', async () => {
+it('attempts to take slots that keep failing are reported with their cause', async () => {
   const { rig, workers } = await WorkerRig.resolved('a', 'b');
   const [a, b] = workers;
   const txn = vi

@@ -75,7 +75,7 @@ it('a lease is no longer renewed once a commit has shown that its term is over',
   worker.kill();
 });
 
-it('a worker claims no slots while its main thread is stalled, and regains its share afterwards', async () => {
+it('a worker takes no slots while its main thread is stalled, and regains its share afterwards', async () => {
   const { rig, workers } = await WorkerRig.resolved('a', 'b');
   const [a, b] = workers;
   a.mainStands = true;

@@ -10,7 +10,7 @@ import type { TermRecord } from '../records.ts';
 import { addressHash, type Candidate, ownerOf, shardOf, weightedOwnerOf } from '../rendezvous.ts';
 import { divideShards } from './shares.ts';
 
-/** Determines which term may claim a slot that has no living owner. Both return undefined if no term lives. */
+/** Determines which term may take a slot that has no living owner. Both return undefined if no term lives. */
 export interface Placement {
   ownerOf(slot: number): string | undefined;
   successorOf(dead: string): string | undefined;

@@ -1,11 +1,11 @@
 /**
  * The slots of one shard that this worker hands over to other terms.
  *
- *   planned ──fits in a commit───► frozen ──its record names `next`──► handed over ──claimed──► done
+ *   planned ──fits in a commit───► frozen ──its record names `next`──► handed over ───taken───► done
  *      └─ dropped when the                  (in the same commit)         └─ if `next` is over,
- *         plan changes                                                      its successor claims the slot
+ *         plan changes                                                      its successor takes the slot
  *
- * Open handovers are bounded in number, size and age, because nobody serves their slots. The new owner claims
+ * Open handovers are bounded in number, size and age, because nobody serves their slots. The new owner takes
  * further slots only after it has loaded the previous ones, so its speed sets the pace.
  */
 import { SlotSet } from '../../../platform/slot-set.ts';
@@ -24,7 +24,7 @@ export class Handovers {
   isSuspended = false;
   /** The term that should own each slot. */
   private planned = new Map<number, string>();
-  /** The open handovers: slots that are frozen or handed over and not known to be claimed. */
+  /** The open handovers: slots that are frozen or handed over and not known to be taken. */
   private readonly open = new Map<
     number,
     { readonly next: string; readonly bytes: number; readonly frozenAt: number }
@@ -69,7 +69,7 @@ export class Handovers {
     return this.open.size < this.openMax.slots && this.openBytes < this.openMax.bytes;
   }
 
-  /** Number of slots that are frozen or handed over, and not known to be claimed. */
+  /** Number of slots that are frozen or handed over, and not known to be taken. */
   get openCount(): number {
     return this.open.size;
   }
@@ -91,7 +91,7 @@ export class Handovers {
 
   /**
    * True while the slot is being handed over: this worker no longer serves it, and no other term has
-   * claimed it.
+   * taken it.
    */
   isOpen(slot: number): boolean {
     return this.open.has(slot);

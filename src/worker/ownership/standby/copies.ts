@@ -7,7 +7,7 @@ import type { SlotView } from '../../shard/view/slot-view.ts';
 import type { OwnedSlot } from '../../term/owned-slot.ts';
 import type { Term } from '../../term/term.ts';
 import type { Recovered } from '../takeover/recovery.ts';
-import type { Claimed } from '../takeover/takeover.ts';
+import type { TakenSlot } from '../takeover/takeover.ts';
 import { Follower, followerHost } from './follower.ts';
 import { KeptSlots } from './kept-slots.ts';
 import { Standby, type StandbyHost, type StandbyShard } from './standby.ts';
@@ -53,15 +53,15 @@ export class Copies {
 
   /** Call this after each read of the living terms. */
   update(living: ReadonlyMap<string, TermRecord>): void {
-    if (this.kept?.isClaimable(this.view.records, this.ownTerm) === false) this.dropKept();
+    if (this.kept?.canBeRetaken(this.view.records, this.ownTerm) === false) this.dropKept();
     this.standby?.update(living);
   }
 
   /** See `Follower.promote`. @throws ShardError, after which the slots are still kept */
-  async promoteKept(store: Reader, claimed: readonly Claimed[]): Promise<Recovered[]> {
+  async promoteKept(store: Reader, taken: readonly TakenSlot[]): Promise<Recovered[]> {
     const { kept } = this;
     try {
-      return (await kept?.promote(store, claimed)) ?? [];
+      return (await kept?.promote(store, taken)) ?? [];
     } catch (error) {
       if (error instanceof ShardError || kept !== this.kept) throw error;
       this.shard.report.log('warn', 'the slots of the last term have to be loaded again', error);

@@ -1,7 +1,7 @@
 /**
  * Reads one term's checkpoints and journal into a `TermCopy`.
  *
- *   following ──this worker has claimed slots of the term──► promoting ──► closed
+ *   following ──this worker has taken slots of the term──► promoting ──► closed
  *       └───────────────── the copies are no longer wanted, or in doubt ─────┘
  *
  * A promotion doesn't wait for a background read, which may hang. So the background work checks after
@@ -21,7 +21,7 @@ import { pagesOf } from '../takeover/journal-reads.ts';
 import { type Recovered, RecoveryError } from '../takeover/recovery.ts';
 import { readStartingPoints } from '../takeover/starting-points.ts';
 import type { StoredSlot } from '../takeover/stored-slots.ts';
-import type { Claimed } from '../takeover/takeover.ts';
+import type { TakenSlot } from '../takeover/takeover.ts';
 import { TermCopy } from './term-copy.ts';
 
 /** A standby that lags more than this is not shown as current. */
@@ -119,39 +119,39 @@ export class Follower {
   }
 
   /**
-   * Returns the complete copies among the claimed slots, and drops the others.
-   * @param store must show the claims. The term had ended by then, so its journal is final
+   * Returns the complete copies among the taken slots, and drops the others.
+   * @param store must show that they were taken. The term had ended by then, so its journal is final
    * @throws ShardError, JournalError, RecoveryError
    */
-  async promote(store: Reader, claimed: readonly Claimed[]): Promise<Recovered[]> {
+  async promote(store: Reader, taken: readonly TakenSlot[]): Promise<Recovered[]> {
     const { copy, host } = this;
-    for (const claim of claimed) if (!this.hasCopyOf(claim)) copy.drop(claim.slot);
-    const copied = claimed.filter(({ slot }) => copy.slots.has(slot));
+    for (const stored of taken) if (!this.hasCopyOf(stored)) copy.drop(stored.slot);
+    const copied = taken.filter(({ slot }) => copy.slots.has(slot));
     if (copied.length === 0) return [];
     this.state = 'promoting';
     await this.readFinalEntries(store);
     await this.readCounters(store, copied);
     const promoted: Recovered[] = [];
-    for (const claim of copied) {
-      const one = copy.slots.get(claim.slot);
-      if (one === undefined || copy.compareWith(claim) !== 'reached') {
-        copy.drop(claim.slot);
+    for (const stored of copied) {
+      const one = copy.slots.get(stored.slot);
+      if (one === undefined || copy.compareWith(stored) !== 'reached') {
+        copy.drop(stored.slot);
         continue;
       }
       copy.promote(one);
       one.slot.forgetEnded(host.clock.now());
       promoted.push({
-        claimed: claim,
+        taken: stored,
         slot: one.slot,
-        checkpointCounter: one.checkpointCounter(claim.record) ?? -1,
-        checkpointBytes: claim.record.checkpoint?.bytes ?? 0,
+        checkpointCounter: one.checkpointCounter(stored.record) ?? -1,
+        checkpointBytes: stored.record.checkpoint?.bytes ?? 0,
       });
     }
     return promoted;
   }
 
   /**
-   * Follows the term that has claimed the slots since the followed one ended.
+   * Follows the term that has taken the slots since the followed one ended.
    * @throws ShardError, JournalError, RecoveryError
    */
   async continueWith(term: string, owned: readonly StoredSlot[]): Promise<void> {
@@ -174,15 +174,15 @@ export class Follower {
   }
 
   /** Whether all effects since the slot's checkpoint are in the followed journal. */
-  private isOnlyWriter({ slot, record }: StoredSlot, claimant = this.host.ownTerm()): boolean {
+  private isOnlyWriter({ slot, record }: StoredSlot, newOwner = this.host.ownTerm()): boolean {
     const segments = this.copy.slots.get(slot)?.segmentsOf(record) ?? record.segments;
     if (segments[0]?.term !== this.term || segments[0].to !== null) return false;
-    return segments.every(({ term }, i) => i === 0 || term === claimant);
+    return segments.every(({ term }, i) => i === 0 || term === newOwner);
   }
 
-  private hasCopyOf(stored: StoredSlot, claimant?: string): boolean {
+  private hasCopyOf(stored: StoredSlot, newOwner?: string): boolean {
     return (
-      this.copy.slots.get(stored.slot)?.epoch === stored.record.epoch && this.isOnlyWriter(stored, claimant)
+      this.copy.slots.get(stored.slot)?.epoch === stored.record.epoch && this.isOnlyWriter(stored, newOwner)
     );
   }
 
@@ -256,8 +256,8 @@ export class Follower {
 
   private async load(slots: readonly StoredSlot[]): Promise<void> {
     const { copy, host } = this;
-    const claimed = slots.map((slot) => ({ ...slot, direct: false }));
-    const points = await readStartingPoints(host.store, claimed, host.ownTerm());
+    const taken = slots.map((slot) => ({ ...slot, direct: false }));
+    const points = await readStartingPoints(host.store, taken, host.ownTerm());
     const reads = new CheckpointReads(
       host.store,
       points.filter(({ chunk }) => chunk === undefined),

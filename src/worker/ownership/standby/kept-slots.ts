@@ -1,9 +1,9 @@
 /**
  * The slots that a worker served when its term ended. It keeps them, because after an outage of the shard its next
- * term reclaims them.
+ * term retakes them.
  *
- *   served ──undo all effects that are not known to be committed──► a copy ──claimed, and complete──► served
- *                                                                      └──another term claims it──► dropped
+ *   served ──undo all effects that are not known to be committed──► a copy ───taken, and complete───► served
+ *                                                                      └──another term takes it──► dropped
  *
  * From there on the rules are those of a standby copy (follower.ts). So an effect whose commit had an unknown
  * outcome returns only if it is in the journal.
@@ -14,7 +14,7 @@ import type { JournalEnd } from '../../ops/round-trips.ts';
 import type { SlotView } from '../../shard/view/slot-view.ts';
 import type { OwnedSlot } from '../../term/owned-slot.ts';
 import type { Recovered } from '../takeover/recovery.ts';
-import type { Claimed } from '../takeover/takeover.ts';
+import type { TakenSlot } from '../takeover/takeover.ts';
 import type { Follower } from './follower.ts';
 import { SlotCopy } from './slot-copy.ts';
 
@@ -46,8 +46,8 @@ export class KeptSlots {
     return this.follower.term;
   }
 
-  /** Whether any of the slots may still be claimed. A claim whose reply was lost names `ownTerm`. */
-  isClaimable(records: Records, ownTerm: string): boolean {
+  /** Whether any of the slots may still be taken. A slot names `ownTerm` if taking it had no response. */
+  canBeRetaken(records: Records, ownTerm: string): boolean {
     for (const [
       slot,
       {
@@ -59,9 +59,9 @@ export class KeptSlots {
   }
 
   /** See `Follower.promote`. */
-  async promote(store: Reader, claimed: readonly Claimed[]): Promise<Recovered[]> {
+  async promote(store: Reader, taken: readonly TakenSlot[]): Promise<Recovered[]> {
     await this.ready;
-    return this.follower.promote(store, claimed);
+    return this.follower.promote(store, taken);
   }
 
   /** The arenas are left to the garbage collector, because other copies or a load may share them. */

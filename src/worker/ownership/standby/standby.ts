@@ -4,7 +4,7 @@
  *
  * A copy is only a cache of the shard. In any doubt it is dropped, and a takeover loads the slot instead
  * (worker/ownership/takeover/recovery.ts). Copies outlive this worker's term, and that of their owner if
- * it reclaims its slots (kept-slots.ts).
+ * it retakes its slots (kept-slots.ts).
  */
 import { LIMITS } from '../../../platform/limits.ts';
 import type { ProcessMemory } from '../../../platform/resources/process-memory.ts';
@@ -21,7 +21,7 @@ import type { ShardWith } from '../../term/shard-with.ts';
 import type { Term } from '../../term/term.ts';
 import { type Recovered, RecoveryError } from '../takeover/recovery.ts';
 import type { StoredSlot } from '../takeover/stored-slots.ts';
-import type { Claimed } from '../takeover/takeover.ts';
+import type { TakenSlot } from '../takeover/takeover.ts';
 import { Follower, followerHost } from './follower.ts';
 
 /** How often a standby warns that it lacks memory. */
@@ -82,7 +82,7 @@ export class Standby {
     this.term = term;
     this.published = '';
     // Until all workers are back, it may seem that this one should follow other terms.
-    if (this.followers.size > 0) this.checkedAt = this.host.clock.now() + LIMITS.reclaimMs;
+    if (this.followers.size > 0) this.checkedAt = this.host.clock.now() + LIMITS.retakeMs;
   }
 
   hasCopy(slot: number): boolean {
@@ -100,12 +100,12 @@ export class Standby {
   }
 
   /**
-   * Returns the claimed slots that can be served from their copies. Never rejects.
-   * @param store must show the claims
+   * Returns the taken slots that can be served from their copies. Never rejects.
+   * @param store must show that they were taken
    */
-  async promote(store: Reader, claimed: readonly Claimed[]): Promise<Recovered[]> {
+  async promote(store: Reader, taken: readonly TakenSlot[]): Promise<Recovered[]> {
     const promotions = Array.from(this.followers.values(), (follower) =>
-      follower.promote(store, claimed).catch((error: unknown) => {
+      follower.promote(store, taken).catch((error: unknown) => {
         this.discard(follower, error);
         return [];
       }),
@@ -200,7 +200,7 @@ export class Standby {
     if (this.followers.delete(term)) this.followers.set(follower.term, follower);
   }
 
-  /** The copies of a term that has ended are kept until its slots have been claimed. */
+  /** The copies of a term that has ended are kept until its slots have been taken. */
   private slotsToFollow(living: Living): SlotsByTerm {
     const { term, followers, shard, host } = this;
     const owned = new Map<string, StoredSlot[]>();

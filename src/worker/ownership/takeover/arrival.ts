@@ -50,7 +50,7 @@ export class Arrival {
     if (sinceMs >= SHARED_LOAD_MS) return 'alone';
     // If this worker's lease has expired, so have those of healthy others.
     const hasLostTerm = this.last.term !== undefined && this.last.term !== this.seen?.term;
-    if (hasLostTerm && sinceMs < LIMITS.reclaimMs) return 'wait';
+    if (hasLostTerm && sinceMs < LIMITS.retakeMs) return 'wait';
     const bytes = loadBytes();
     if (bytes < LIMITS.largeLoadBytesMin) return 'alone';
     return sinceMs < Math.min(LIMITS.startWaitMsMax, bytes / LIMITS.startWaitBytesPerMs) ? 'wait' : 'share';

@@ -17,7 +17,7 @@ export interface SlotSegments {
 }
 
 export interface JournalGroup {
-  readonly claimed: readonly SlotSegments[];
+  readonly taken: readonly SlotSegments[];
   /** Receives the effects that follow the checkpoints of the group's slots. */
   readonly effects: EffectList;
 }
@@ -49,8 +49,8 @@ export async function readJournals(store: Reader, groups: Iterable<JournalGroup>
 
 function neededOf(groups: Iterable<JournalGroup>): Iterable<Needed> {
   const byTerm = new Map<string, Needed>();
-  for (const { claimed, effects } of groups) {
-    for (const { slot, segments } of claimed) {
+  for (const { taken, effects } of groups) {
+    for (const { slot, segments } of taken) {
       for (const segment of segments) {
         const needed = byTerm.get(segment.term) ?? { segment, from: [], lists: [] };
         byTerm.set(segment.term, needed);

@@ -17,13 +17,13 @@ import type { Reader } from '../../../storage/store.ts';
 import { CheckpointReads } from './checkpoint-reads.ts';
 import { readJournals } from './journal-reads.ts';
 import { type OnDamaged, readStartingPoints, type StartingPoint } from './starting-points.ts';
-import type { Claimed } from './takeover.ts';
+import type { TakenSlot } from './takeover.ts';
 
 /** The most slots that are loaded and replayed together. */
 export const SLOTS_PER_GROUP = 32;
 
 export interface Recovered {
-  readonly claimed: Claimed;
+  readonly taken: TakenSlot;
   readonly slot: Slot;
   /** The slot's counter in the checkpoint that its record names, or -1 if a later state was loaded. */
   readonly checkpointCounter: number;
@@ -51,13 +51,13 @@ interface Successor {
 type Urgency = (slot: number) => number;
 
 class Group {
-  readonly claimed: StartingPoint[] = [];
+  readonly taken: StartingPoint[] = [];
   /** The slots that are loaded and not yielded yet. */
   readonly loaded: Recovered[] = [];
   readonly effects = new EffectList();
 
   get bytes(): number {
-    return this.claimed.reduce((sum, claim) => sum + checkpointBytesOf(claim), this.effects.bytes);
+    return this.taken.reduce((sum, point) => sum + checkpointBytesOf(point), this.effects.bytes);
   }
 }
 
@@ -69,11 +69,11 @@ class Group {
  */
 export async function* recoverInSteps(
   store: Reader,
-  claimed: readonly Claimed[],
+  taken: readonly TakenSlot[],
   me: Successor,
   urgencyOf: Urgency,
 ): AsyncGenerator<Recovered[]> {
-  const groups = groupsOf(await readStartingPoints(store, claimed, me.term, me.onDamaged), urgencyOf);
+  const groups = groupsOf(await readStartingPoints(store, taken, me.term, me.onDamaged), urgencyOf);
   try {
     await readJournals(store, groups);
     yield* loadGroups(store, new Set(groups), me, urgencyOf);
@@ -92,15 +92,15 @@ async function* loadGroups(
 ): AsyncGenerator<Recovered[]> {
   const beginStep = () => {
     const groups = takeStep(left, urgencyOf);
-    const stored = groups.flatMap(({ claimed }) => claimed.filter(({ chunk }) => chunk === undefined));
+    const stored = groups.flatMap(({ taken }) => taken.filter(({ chunk }) => chunk === undefined));
     return { groups, reads: new CheckpointReads(store, stored) };
   };
   for (let next = beginStep(); next.groups.length > 0;) {
     const { groups, reads } = next;
     // Read the checkpoints of the next step while this step is being loaded.
     next = beginStep();
-    for (const { loaded, claimed, effects } of groups) {
-      for await (const slot of loadCheckpoints(reads, claimed, me)) loaded.push(slot);
+    for (const { loaded, taken, effects } of groups) {
+      for await (const slot of loadCheckpoints(reads, taken, me)) loaded.push(slot);
       await replay(effects, loaded, me);
     }
     const step = groups.flatMap(({ loaded }) => loaded.splice(0));
@@ -110,27 +110,25 @@ async function* loadGroups(
 }
 
 /** Slots that requests are waiting for get their own groups, so that other slots don't delay them. */
-function groupsOf(claimed: readonly StartingPoint[], urgencyOf: Urgency): Group[] {
+function groupsOf(taken: readonly StartingPoint[], urgencyOf: Urgency): Group[] {
   const groups: Group[] = [];
   let bytes = 0;
-  for (const claim of claimed.toSorted((a, b) => urgencyOf(b.slot) - urgencyOf(a.slot))) {
-    const others = groups.at(-1)?.claimed ?? [];
+  for (const point of taken.toSorted((a, b) => urgencyOf(b.slot) - urgencyOf(a.slot))) {
+    const others = groups.at(-1)?.taken ?? [];
     const isFull = others.length === SLOTS_PER_GROUP || bytes >= LIMITS.takeoverGroupBytes;
-    if (others.length === 0 || isFull || urgencyOf(others[0].slot) !== urgencyOf(claim.slot)) {
+    if (others.length === 0 || isFull || urgencyOf(others[0].slot) !== urgencyOf(point.slot)) {
       groups.push(new Group());
       bytes = 0;
     }
-    groups.at(-1)!.claimed.push(claim);
-    bytes += checkpointBytesOf(claim);
+    groups.at(-1)!.taken.push(point);
+    bytes += checkpointBytesOf(point);
   }
   return groups;
 }
 
 /** Removes the groups for the next step from `left`. It picks only from the most urgent ones. */
 function takeStep(left: Set<Group>, urgencyOf: Urgency): Group[] {
-  const urgencies = Array.from(left, ({ claimed }) =>
-    Math.max(...claimed.map(({ slot }) => urgencyOf(slot))),
-  );
+  const urgencies = Array.from(left, ({ taken }) => Math.max(...taken.map(({ slot }) => urgencyOf(slot))));
   const highest = Math.max(...urgencies);
   const step: Group[] = [];
   let bytes = 0;
@@ -146,11 +144,11 @@ function takeStep(left: Set<Group>, urgencyOf: Urgency): Group[] {
 /** Yields each slot with the state of its checkpoint. @throws ShardError, JournalError, RecoveryError */
 async function* loadCheckpoints(
   checkpoints: CheckpointReads,
-  claimed: readonly StartingPoint[],
+  taken: readonly StartingPoint[],
   me: Successor,
 ): AsyncGenerator<Recovered> {
-  for (const claim of claimed) {
-    const { slot: number, record, direct, chunk: later } = claim;
+  for (const point of taken) {
+    const { slot: number, record, direct, chunk: later } = point;
     const chunks = later === undefined ? await checkpoints.chunksOf(number) : [later];
     if (later === undefined && chunks.length !== (record.checkpoint?.chunks ?? 0)) {
       throw new RecoveryError(
@@ -169,7 +167,7 @@ async function* loadCheckpoints(
     }
     const bytes = chunks.reduce((sum, chunk) => sum + chunk.length, 0);
     yield {
-      claimed: claim,
+      taken: point,
       slot,
       checkpointCounter: later === undefined ? slot.counter : -1,
       checkpointBytes: bytes,
@@ -200,7 +198,7 @@ async function replay(effects: EffectList, group: readonly Recovered[], me: Succ
     }
     if (early === 0) return;
     if (applied > 0) continue;
-    const terms = new Set(group.flatMap(({ claimed }) => claimed.record.segments.map(({ term }) => term)));
+    const terms = new Set(group.flatMap(({ taken }) => taken.record.segments.map(({ term }) => term)));
     terms.delete(me.term);
     throw new RecoveryError(`entries are missing in the journals of the terms ${[...terms].join(', ')}`);
   }

@@ -8,9 +8,9 @@ import { LIMITS } from '../../../platform/limits.ts';
 import { groupCheckpointKey, groupCheckpointPrefix, type Segment } from '../../../storage/slots/records.ts';
 import type { KeyValue, Reader } from '../../../storage/store.ts';
 import { eachEntryInPages, type SlotSegments } from './journal-reads.ts';
-import type { Claimed } from './takeover.ts';
+import type { TakenSlot } from './takeover.ts';
 
-export interface StartingPoint extends Claimed, SlotSegments {
+export interface StartingPoint extends TakenSlot, SlotSegments {
   /** The slot's state from a group checkpoint. If it is missing, the record's checkpoint applies. */
   readonly chunk: Uint8Array | undefined;
 }
@@ -25,13 +25,13 @@ export function describeDamaged(key: string, error: JournalError): string {
 /** Leaves out the journal of `ownTerm`. @throws ShardError */
 export async function readStartingPoints(
   store: Reader,
-  claimed: readonly Claimed[],
+  taken: readonly TakenSlot[],
   ownTerm: string,
   onDamaged?: OnDamaged,
 ): Promise<StartingPoint[]> {
   const byTerm = new Map<string, (GroupCheckpoint | undefined)[]>();
   const points: StartingPoint[] = [];
-  for (const { slot, record, direct } of claimed) {
+  for (const { slot, record, direct } of taken) {
     let chunk: Uint8Array | undefined;
     let segments: Segment[] = [];
     for (const { term, from, to } of record.segments) {

@@ -6,12 +6,12 @@ import { decodeSlotRecord, SLOT_PREFIX } from '../../../storage/slots/records.ts
 import { eachEntry, newestReader, type ShardStore } from '../../../storage/store.ts';
 import { type Recovered, recoverInSteps } from './recovery.ts';
 import type { OnDamaged } from './starting-points.ts';
-import type { Claimed } from './takeover.ts';
+import type { TakenSlot } from './takeover.ts';
 
 /** Slots that a check or a repair has in memory at a time. Each such group reads the journals once. */
 const SLOTS_LOADED_AT_ONCE_MAX = 1_024;
 
-export type StoredSlot = Pick<Claimed, 'slot' | 'record'>;
+export type StoredSlot = Pick<TakenSlot, 'slot' | 'record'>;
 
 /** @throws ShardError */
 export async function readSlotRecords(store: ShardStore): Promise<StoredSlot[]> {
@@ -32,11 +32,11 @@ export async function* loadSlots(
   const me = { term: '', endedKeepMs: LIMITS.idempotencyWindowMs, now: () => clock.now(), onDamaged };
   for (let at = 0; at < slots.length; at += SLOTS_LOADED_AT_ONCE_MAX) {
     const some = slots.slice(at, at + SLOTS_LOADED_AT_ONCE_MAX);
-    const claimed = some.map(({ slot, record }) => ({ slot, record, direct: false }));
+    const taken = some.map(({ slot, record }) => ({ slot, record, direct: false }));
     const successor = { ...me, arenas: new Arenas() };
     // A repair rewrites the slots that it gets, so the reads for all of `some` come first.
     const loaded: Recovered[] = [];
-    for await (const step of recoverInSteps(newestReader(store), claimed, successor, () => 0))
+    for await (const step of recoverInSteps(newestReader(store), taken, successor, () => 0))
       loaded.push(...step);
     yield* loaded;
   }

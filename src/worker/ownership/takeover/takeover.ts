@@ -1,5 +1,5 @@
 /**
- * Claims slots for a term with transactions on their records. A worker may claim a slot in four cases:
+ * Takes slots for a term with transactions on their records. A worker may take a slot in four cases:
  *
  *   the record                           the transaction compares
  *   was handed to this term              the record's revision
@@ -9,14 +9,14 @@
  *   has never had an owner, and this     the record's revision
  *     term should own the slot
  *
- * So two workers can't both claim a slot, and no worker can take a slot from a living owner.
+ * So two workers can't both take a slot, and no worker can take a slot from a living owner.
  *
- * Instead of claiming a dead term's slot, its successor may hand it to the desired owner (arrival.ts).
+ * Instead of taking a dead term's slot, its successor may hand it to the desired owner (arrival.ts).
  *
- * If claims have to cross regions, only a few are sent at a time. Slots that requests are waiting for are
- * claimed first, and are served before the next slots are claimed.
+ * If the transactions have to cross regions, only a few are sent at a time. Slots that requests are waiting for are
+ * taken first, and are served before the next slots are taken.
  *
- * If the reply to a claim was lost, the record names this term although the worker
+ * If the response to a transaction was lost, the record names this term although the worker
  * does not serve the slot. The next call finds such slots.
  */
 import { LIMITS } from '../../../platform/limits.ts';
@@ -31,19 +31,19 @@ import {
 import type { Change, Compare, ShardStore } from '../../../storage/store.ts';
 import type { SeenRecord, SlotView } from '../../shard/view/slot-view.ts';
 
-export interface Claimed {
+export interface TakenSlot {
   readonly slot: number;
   readonly record: SlotRecord;
   /** True if its owner handed the slot to this term. Its locks then keep their remaining time. */
   readonly direct: boolean;
 }
 
-export interface Claim extends Claimed {
+export interface TakenSlotAt extends TakenSlot {
   /** The store's revision when the record was written. */
   readonly revision: number;
 }
 
-interface Claimable extends SeenRecord {
+interface Takeable extends SeenRecord {
   readonly slot: number;
   readonly direct: boolean;
 }
@@ -51,13 +51,13 @@ interface Claimable extends SeenRecord {
 /** Half of txnOpsMax: each slot needs one compare, and its dead owner may need another. */
 const SLOTS_PER_TXN = LIMITS.txnOpsMax / 2 - 1;
 
-export interface Claimant {
+export interface NewOwner {
   readonly term: string;
-  /** Further conditions of every claim. */
+  /** Further conditions of every transaction. */
   readonly onlyIf: readonly Compare[];
   readonly living: ReadonlyMap<string, TermRecord>;
   readonly placement: Placement;
-  /** Claim no slots as a successor or as their first owner, since other workers are about to begin. */
+  /** Take no slots as a successor or as their first owner, since other workers are about to begin. */
   readonly onlyHandedOver: boolean;
   /** The term whose slots this worker has kept, if it may own slots. */
   readonly lastTerm?: string | undefined;
@@ -66,7 +66,7 @@ export interface Claimant {
   /** Slots that requests wait for. */
   readonly wanted: ReadonlySet<number>;
   /** How many transactions may be under way. */
-  readonly claimsAtOnce: number;
+  readonly txnsAtOnce: number;
   /** The lowest seq that the next effect can have in the journal. */
   nextSeq(): number;
   isServing(slot: number): boolean;
@@ -74,26 +74,26 @@ export interface Claimant {
 }
 
 /**
- * Claims every slot that this worker may and should own. Returns all slots whose record now names its
- * term and that it does not serve yet. `complete` is false if a claim failed or another worker changed a
+ * Takes every slot that this worker may and should own. Returns all slots whose record now names its
+ * term and that it does not serve yet. `complete` is false if a transaction failed or another worker changed a
  * record in the meantime. `more` is true if slots are left for the next call. `error` is the cause of a
- * claim that failed.
+ * transaction that failed.
  */
-export async function claimSlots(
+export async function takeSlots(
   store: ShardStore,
-  me: Claimant,
+  me: NewOwner,
   view: SlotView,
-): Promise<{ claimed: Claim[]; complete: boolean; more: boolean; error: unknown }> {
-  const claimed: Claim[] = [];
-  const claimable: Claimable[] = [];
+): Promise<{ taken: TakenSlotAt[]; complete: boolean; more: boolean; error: unknown }> {
+  const taken: TakenSlotAt[] = [];
+  const takeable: Takeable[] = [];
   for (const [slot, { record, modRevision }] of view.records) {
-    // Never claim a slot that is being served. If its record names another owner or none, this term is
+    // Never take a slot that is being served. If its record names another owner or none, this term is
     // over and has not noticed yet.
     if (me.isServing(slot)) continue;
     if (record.owner === me.term) {
-      if (!me.isHandingOver(slot)) claimed.push({ slot, record, direct: false, revision: modRevision });
-    } else if (mayClaim(slot, record, me)) {
-      claimable.push({
+      if (!me.isHandingOver(slot)) taken.push({ slot, record, direct: false, revision: modRevision });
+    } else if (mayTake(slot, record, me)) {
+      takeable.push({
         slot,
         record,
         modRevision,
@@ -101,30 +101,30 @@ export async function claimSlots(
       });
     }
   }
-  // Use separate transactions, so that a conflict on a dead term's slots can't fail the claims of
+  // Use separate transactions, so that a conflict on a dead term's slots can't hold up
   // handed-over slots.
-  const direct = claimable.filter((slot) => slot.direct);
-  const wanted = claimable.filter((slot) => !slot.direct && me.wanted.has(slot.slot));
-  const others = claimable.filter((slot) => !slot.direct && !me.wanted.has(slot.slot));
+  const direct = takeable.filter((slot) => slot.direct);
+  const wanted = takeable.filter((slot) => !slot.direct && me.wanted.has(slot.slot));
+  const others = takeable.filter((slot) => !slot.direct && !me.wanted.has(slot.slot));
   const groups = [...groupForTxns(direct), ...groupForTxns([...wanted, ...others])];
-  const claims = groups.slice(0, me.claimsAtOnce).map((slots) => claimGroup(store, me, view, slots));
+  const txns = groups.slice(0, me.txnsAtOnce).map((slots) => takeGroup(store, me, view, slots));
   let complete = true;
   let error: unknown;
-  for (const claim of await Promise.allSettled(claims)) {
-    if (claim.status === 'fulfilled' && claim.value !== undefined) claimed.push(...claim.value);
+  for (const txn of await Promise.allSettled(txns)) {
+    if (txn.status === 'fulfilled' && txn.value !== undefined) taken.push(...txn.value);
     else complete = false;
-    if (claim.status === 'rejected') error = claim.reason;
+    if (txn.status === 'rejected') error = txn.reason;
   }
-  return { claimed, complete, more: claims.length < groups.length, error };
+  return { taken, complete, more: txns.length < groups.length, error };
 }
 
-function groupForTxns(slots: readonly Claimable[]): Claimable[][] {
-  const groups: Claimable[][] = [];
+function groupForTxns(slots: readonly Takeable[]): Takeable[][] {
+  const groups: Takeable[][] = [];
   for (let at = 0; at < slots.length; at += SLOTS_PER_TXN) groups.push(slots.slice(at, at + SLOTS_PER_TXN));
   return groups;
 }
 
-function mayClaim(slot: number, record: SlotRecord, me: Claimant): boolean {
+function mayTake(slot: number, record: SlotRecord, me: NewOwner): boolean {
   const last = record.owner ?? record.next;
   if (record.owner === null && last === me.term) return true;
   if (last === me.lastTerm && !me.living.has(last)) return true;
@@ -134,7 +134,7 @@ function mayClaim(slot: number, record: SlotRecord, me: Claimant): boolean {
 }
 
 /** Returns the record that hands the slot to another term, if that one should load it. */
-function sharedRecord(slot: number, record: SlotRecord, me: Claimant): SlotRecord | undefined {
+function sharedRecord(slot: number, record: SlotRecord, me: NewOwner): SlotRecord | undefined {
   // Without a segment, the receiver would take it for a direct handover.
   if (record.segments.length === 0 || record.next === me.term || record.owner === me.lastTerm)
     return undefined;
@@ -144,17 +144,17 @@ function sharedRecord(slot: number, record: SlotRecord, me: Claimant): SlotRecor
     : { ...record, owner: null, next, notesTtls: next };
 }
 
-/** Claims `slots` in one transaction. Returns undefined when one of the records has changed meanwhile. */
-async function claimGroup(
+/** Takes `slots` in one transaction. Returns undefined when one of the records has changed meanwhile. */
+async function takeGroup(
   store: ShardStore,
-  me: Claimant,
+  me: NewOwner,
   view: SlotView,
-  slots: readonly Claimable[],
-): Promise<Claim[] | undefined> {
+  slots: readonly Takeable[],
+): Promise<TakenSlotAt[] | undefined> {
   const from = me.nextSeq();
   const compares = [...me.onlyIf];
   const changes: Change[] = [];
-  const claimed: Claimed[] = [];
+  const taken: TakenSlot[] = [];
   const dead = new Set<string>();
   /** All new slots share one record object, so its replacement is built and encoded only once. */
   const writes = new Map<SlotRecord, { after: SlotRecord; value: Uint8Array }>();
@@ -169,15 +169,15 @@ async function claimGroup(
     }
     compares.push({ key: slotKey(slot), modRevision });
     changes.push({ put: slotKey(slot), value: write.value });
-    claimed.push({ slot, record: write.after, direct });
+    taken.push({ slot, record: write.after, direct });
     const last = record.owner ?? record.next;
     if (last !== null && last !== me.term) dead.add(last);
   }
   for (const term of dead) compares.push({ key: termKey(term), modRevision: 0 });
   const result = await store.txn({ compares, changes });
   if (!result.succeeded) return undefined;
-  view.recordsWritten(claimed, result.revision);
-  return claimed
+  view.recordsWritten(taken, result.revision);
+  return taken
     .filter(({ record }) => record.owner === me.term)
-    .map((claim) => ({ ...claim, revision: result.revision }));
+    .map((slot) => ({ ...slot, revision: result.revision }));
 }

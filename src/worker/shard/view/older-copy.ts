@@ -226,7 +226,7 @@ export class OlderCopyDetector {
       this.position = { ...position, floor: undefined, ...mark, revision: 0 };
   }
 
-  /** Only owners count: a copy has either an owner's journal, or slot records from before its claim. */
+  /** Only owners count: a copy has either an owner's journal, or slot records from before it took them. */
   private lastEntry({ living, committed }: SeenTerms): Position | undefined {
     for (const [term] of [...committed].sort(([, a], [, b]) => b - a))
       for (const { record } of this.view.records.values())

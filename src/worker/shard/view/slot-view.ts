@@ -1,9 +1,9 @@
 /**
  * A worker's copy of the slot records of one shard. It reads them from time to time
  * and watches them in between, unless another worker feeds it (worker/shard/view/feed.ts). The copy may be out of
- * date, which is safe: every claim is a transaction that compares the revision seen here.
+ * date, which is safe: the transaction that takes a slot compares the revision seen here.
  *
- *   stale ──read──► fresh ──the watch broke, a claim failed, or a poll is due──► stale
+ *   stale ──read──► fresh ──the watch broke, taking a slot failed, or a poll is due──► stale
  *
  * After the first complete read, each read fetches only the records written since, so it does not show
  * deletions. That is enough, because a slot's record is deleted only by a move to another shard, which

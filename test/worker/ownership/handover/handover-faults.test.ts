@@ -51,7 +51,7 @@ async function serves(
 }
 
 describe('a handover to a term that dies', () => {
-  it('before it claimed goes to its successor, with full TTLs', async () => {
+  it('before it took the slot goes to its successor, with full TTLs', async () => {
     const { rig, workers } = await held(20_000, 'a', 'b', 'c');
     const [a, b, c] = workers;
     rig.scheduler.pause(b.domain);
@@ -89,7 +89,7 @@ describe('a handover to a term that dies', () => {
     rig.check();
   });
 
-  it('just after it claimed goes to its successor, with full TTLs', async () => {
+  it('just after it took the slot goes to its successor, with full TTLs', async () => {
     const { rig, workers } = await held(20_000, 'a', 'b', 'c');
     const [a, b, c] = workers;
     const bTerm = b.term;
@@ -212,22 +212,22 @@ describe('a lost reply', () => {
     rig.check();
   });
 
-  it('to the claim is resolved from the record: the slot is served, with full TTLs', async () => {
+  it('to taking a slot is resolved from the record: the slot is served, with full TTLs', async () => {
     const { rig, workers } = await held(20_000, 'a', 'b');
     const [a, b] = workers;
     const slots = [...a.served];
     const txn = b.connection.txn.bind(b.connection);
-    const lost = vi.spyOn(b.connection, 'txn').mockImplementationOnce(async (claim) => {
-      expect((await txn(claim)).succeeded).toBe(true);
+    const lost = vi.spyOn(b.connection, 'txn').mockImplementationOnce(async (request) => {
+      expect((await txn(request)).succeeded).toBe(true);
       throw new ShardError('unknown', 'the reply was lost');
     });
     a.worker.setReachable(false);
     await serves(rig, b, slots, LIMITS.termPollMs + SOON_MS);
     expect(lost.mock.calls.length).toBeGreaterThan(1);
-    const claimed = new Set(lost.mock.calls[0][0].compares.map(({ key }) => Number(key.slice(-5))));
-    expect(claimed.size).toBeGreaterThan(0);
+    const taken = new Set(lost.mock.calls[0][0].compares.map(({ key }) => Number(key.slice(-5))));
+    expect(taken.size).toBeGreaterThan(0);
     for (const slot of slots) {
-      if (claimed.has(slot)) expect(await leftMs(b, slot)).toBeGreaterThan(29_000);
+      if (taken.has(slot)) expect(await leftMs(b, slot)).toBeGreaterThan(29_000);
       else expect(await leftMs(b, slot)).toBeLessThan(11_000);
     }
     rig.check();

@@ -67,14 +67,14 @@ describe('a newcomer', () => {
       if (message.kind !== 'owned' || message.by !== b) continue;
       expect(message.term).toBe(b.term);
       for (const slot of message.slots) {
-        // This takes a commit, a watch event, a claim of the slot and a read, each
+        // This needs a commit, a watch event, taking the slot and a read, each
         // with a round trip of about 1 ms.
         expect(message.at - lostAt.get(slot)!).toBeLessThan(20);
         lostAt.delete(slot);
       }
     }
     expect([lostAt.size, b.served.size > 20]).toEqual([0, true]);
-    // The next slots leave as soon as some are claimed.
+    // The next slots leave as soon as some are taken.
     const losses = rig.heard.filter(({ kind }) => kind === 'lost');
     expect(losses.at(-1)!.at - losses[0].at).toBeLessThan(losses.length * 10);
     const given = new Set<string>();

@@ -106,7 +106,7 @@ describe('a worker that leaves', () => {
     const [a] = workers;
     const slots = a.served.size;
     const took = await leave(rig, a);
-    // One slot at a time would be slower: each takes a commit, a claim and the time between them.
+    // One slot at a time would be slower: each needs a commit, a transaction to take it and the time between them.
     expect(took).toBeLessThan(slots);
     rig.check();
   });
@@ -144,7 +144,7 @@ describe('a worker that leaves', () => {
     rig.check();
   });
 
-  it('waits no longer than the request timeout for a worker that does not claim its slots', async () => {
+  it('waits no longer than the request timeout for a worker that does not take its slots', async () => {
     const { rig, workers } = await WorkerRig.resolved('a', 'b');
     const [a, b] = workers;
     rig.scheduler.pause(b.domain);
@@ -281,7 +281,7 @@ describe('a slow handover', () => {
     const [a, b, c] = ['a', 'b', 'c'].map((name) => rig.start(name, STANDBY));
     await rig.run(3 * LIMITS.rebalanceDelayMs);
     const copiesAt = ({ worker }: RigWorker, slot: number) =>
-      worker.shards[0].ownership.claimer.copies.standby!.hasCopy(slot);
+      worker.shards[0].ownership.taker.copies.standby!.hasCopy(slot);
     const [standby, third] = copiesAt(b, [...a.served][0]) ? [b, c] : [c, b];
     // No copies are loaded while a process is stopping.
     await leave(rig, third);

@@ -51,7 +51,7 @@ const lastTakeover = (worker: RigWorker) =>
   worker.said('log').findLast(({ message }) => message === 'slots taken over')!.fields;
 
 it.each([[['a']], [['a', 'b', 'c']]])(
-  '%j reclaim their slots, without the effects that were in flight',
+  '%j retake their slots, without the effects that were in flight',
   async (names) => {
     const { workers, outage, check } = await cluster(...names);
     const before = workers.map(({ served }) => new Set(served));
@@ -195,12 +195,12 @@ it('the slots of a process that does not return are served from their standby co
     check,
   } = await cluster('a', 'b');
   await outage(() => a.killWithLease());
-  await rig.run(LIMITS.reclaimMs);
+  await rig.run(LIMITS.retakeMs);
   expect([b.served.size, lastTakeover(b).fromStandby]).toEqual([SLOTS, a.served.size]);
   check();
 });
 
-it('slots that another term has claimed meanwhile are dropped', async () => {
+it('slots that another term has taken meanwhile are dropped', async () => {
   const {
     rig,
     workers: [a, b],
@@ -213,7 +213,7 @@ it('slots that another term has claimed meanwhile are dropped', async () => {
   a.connection.heal();
   await rig.run(2_500);
   expect(a.term).not.toBe('');
-  expect(a.worker.shards[0].ownership.claimer.copies.kept).toBeUndefined();
+  expect(a.worker.shards[0].ownership.taker.copies.kept).toBeUndefined();
   check();
 });
 
@@ -232,7 +232,7 @@ it.each(['a halt', 'a violated contract'])('nothing is kept after %s', async (ca
   a.kill();
 });
 
-it('a term whose lease expires just after another does not claim the slots of that one', async () => {
+it('a term whose lease expires just after another does not take the slots of that one', async () => {
   const {
     rig,
     workers: [a, b],

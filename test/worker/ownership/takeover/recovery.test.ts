@@ -5,7 +5,7 @@ import {
   recoverInSteps,
   SLOTS_PER_GROUP,
 } from '../../../../src/worker/ownership/takeover/recovery.ts';
-import type { Claimed } from '../../../../src/worker/ownership/takeover/takeover.ts';
+import type { TakenSlot } from '../../../../src/worker/ownership/takeover/takeover.ts';
 import { EFFECT_BYTES_MAX, EffectWriter } from '../../../../src/lock/journal/effects.ts';
 import { Arenas } from '../../../../src/lock/table/arena.ts';
 import type { Page, Reader } from '../../../../src/storage/store.ts';
@@ -30,7 +30,7 @@ function journalsOf(grants: readonly Grant[]): Reader {
   return { range, getMany: async () => [] };
 }
 
-function claimOf(slot: number, ...terms: string[]): Claimed {
+function takenSlot(slot: number, ...terms: string[]): TakenSlot {
   return {
     slot,
     direct: false,
@@ -42,10 +42,10 @@ it('a slot that becomes wanted meanwhile comes after the step that is being read
   setLimits({ takeoverStepBytes: 1 });
   const slots = [...Array(5 * SLOTS_PER_GROUP).keys()];
   const store = journalsOf(slots.map((slot) => ['a', slot, 1]));
-  const claims = slots.map((slot) => claimOf(slot, 'a'));
+  const taken = slots.map((slot) => takenSlot(slot, 'a'));
   const groups: number[] = [];
   const isWanted = (slot: number): number => Number(groups.length > 0 && slot === slots.at(-1));
-  for await (const step of recoverInSteps(store, claims, { ...ME, arenas: new Arenas() }, isWanted)) {
+  for await (const step of recoverInSteps(store, taken, { ...ME, arenas: new Arenas() }, isWanted)) {
     expect(step.map(({ slot }) => slot.claims.held)).toEqual(Array(SLOTS_PER_GROUP).fill(1));
     groups.push(step[0].slot.number / SLOTS_PER_GROUP);
   }
@@ -59,7 +59,7 @@ it('a failed recovery frees the slots that it has not yielded, and only those', 
   const arenas = new Arenas();
   const steps = recoverInSteps(
     store,
-    slots.map((slot) => claimOf(slot, 'a')),
+    slots.map((slot) => takenSlot(slot, 'a')),
     { ...ME, arenas },
     () => 0,
   );
@@ -69,9 +69,9 @@ it('a failed recovery frees the slots that it has not yielded, and only those', 
   expect(tables).toEqual(slots.slice(0, SLOTS_PER_GROUP));
 });
 
-async function recover(store: Reader, claims: Claimed[], me: typeof ME & { pause?(): Promise<void> }) {
+async function recover(store: Reader, taken: TakenSlot[], me: typeof ME & { pause?(): Promise<void> }) {
   const recovered = [];
-  for await (const step of recoverInSteps(store, claims, { ...me, arenas: new Arenas() }, () => 0))
+  for await (const step of recoverInSteps(store, taken, { ...me, arenas: new Arenas() }, () => 0))
     recovered.push(...step);
   return recovered;
 }
@@ -80,7 +80,7 @@ it('the many effects of one slot are replayed with pauses', async () => {
   setLimits({ takeoverStepBytes: 1_000 });
   const store = journalsOf(Array.from({ length: 500 }, (_, i) => ['a', 7, i + 1]));
   let pauses = 0;
-  const [{ slot }] = await recover(store, [claimOf(7, 'a')], { ...ME, pause: async () => void pauses++ });
+  const [{ slot }] = await recover(store, [takenSlot(7, 'a')], { ...ME, pause: async () => void pauses++ });
   expect(slot.claims.held).toBe(500);
   expect(pauses).toBeGreaterThan(2);
 });
@@ -91,9 +91,9 @@ it('effects are applied in their order, whichever journal is read first', async 
     ['b', 7, 2],
     ['a', 7, 3],
   ]);
-  const [{ slot }] = await recover(store, [claimOf(7, 'b', 'a')], ME);
+  const [{ slot }] = await recover(store, [takenSlot(7, 'b', 'a')], ME);
   expect([slot.counter, slot.claims.held]).toEqual([3, 3]);
-  await expect(recover(store, [claimOf(7, 'a', 'me')], ME)).rejects.toThrow(
+  await expect(recover(store, [takenSlot(7, 'a', 'me')], ME)).rejects.toThrow(
     new RecoveryError('entries are missing in the journals of the terms a'),
   );
 });

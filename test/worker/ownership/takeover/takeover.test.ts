@@ -1,13 +1,9 @@
-/** Which slot records a term may claim. Its knowledge may be out of date, so the transaction decides. */
+/** Which slot records a term may take. Its knowledge may be out of date, so the transaction decides. */
 import { describe, expect, it } from 'vitest';
-import { type Claimant, claimSlots } from '../../../../src/worker/ownership/takeover/takeover.ts';
+import { type NewOwner, takeSlots } from '../../../../src/worker/ownership/takeover/takeover.ts';
 import { Arenas } from '../../../../src/lock/table/arena.ts';
 import { Handovers } from '../../../../src/worker/ownership/handover/handovers.ts';
-import {
-  SlotClaimer,
-  type ClaimingHost,
-  type ClaimingShard,
-} from '../../../../src/worker/ownership/slot-claimer.ts';
+import { SlotTaker, type TakingHost, type TakingShard } from '../../../../src/worker/ownership/slot-taker.ts';
 import type { Term } from '../../../../src/worker/term/term.ts';
 import type { ShardReport } from '../../../../src/worker/shard/shard-report.ts';
 import { SlotView } from '../../../../src/worker/shard/view/slot-view.ts';
@@ -46,7 +42,7 @@ function placed(...terms: readonly string[]): Placement {
 async function scene(
   records: Readonly<Record<number, Partial<SlotRecord>>>,
   knows: readonly string[] = [ME, OTHER],
-  more: Partial<Claimant> = {},
+  more: Partial<NewOwner> = {},
 ) {
   const rig = await WorkerRig.begin();
   const domain = new Domain('me');
@@ -67,32 +63,32 @@ async function scene(
   });
   await play(view.read());
   const living = new Map(knows.map((term) => [term, termRecord(term)]));
-  const me: Claimant = {
+  const me: NewOwner = {
     term: ME,
     onlyIf: [],
     living,
     placement: placed(...knows),
     onlyHandedOver: false,
     wanted: new Set(),
-    claimsAtOnce: Infinity,
+    txnsAtOnce: Infinity,
     nextSeq: () => 9,
     isServing: () => false,
     isHandingOver: () => false,
     ...more,
   };
-  const claim = () => play(claimSlots(connection, me, view));
-  return { rig, connection, clock: clock.for(domain), view, set, play, claim };
+  const take = () => play(takeSlots(connection, me, view));
+  return { rig, connection, clock: clock.for(domain), view, set, play, take };
 }
 
 const MINE = { term: ME, from: 9, to: null };
 
 describe('a slot', () => {
-  it('that was handed to this term is claimed, even by a term that has just begun, and keeps its remaining times', async () => {
+  it('that was handed to this term is taken, even by a term that has just begun, and keeps its remaining times', async () => {
     for (const onlyHandedOver of [false, true]) {
-      const { rig, claim } = await scene({ [SLOT]: { next: ME } }, [ME, OTHER], { onlyHandedOver });
+      const { rig, take } = await scene({ [SLOT]: { next: ME } }, [ME, OTHER], { onlyHandedOver });
       const record = { ...NEW_SLOT, owner: ME, next: null, segments: [MINE] };
-      expect(await claim()).toEqual({
-        claimed: [{ slot: SLOT, record, direct: true, revision: expect.any(Number) }],
+      expect(await take()).toEqual({
+        taken: [{ slot: SLOT, record, direct: true, revision: expect.any(Number) }],
         complete: true,
         more: false,
       });
@@ -100,53 +96,53 @@ describe('a slot', () => {
     }
   });
 
-  it('that was handed to another is claimed by nobody else while that term lives', async () => {
-    const { rig, claim } = await scene({ [SLOT]: { next: OTHER } });
-    expect(await claim()).toEqual({ claimed: [], complete: true, more: false });
+  it('that was handed to another is taken by nobody else while that term lives', async () => {
+    const { rig, take } = await scene({ [SLOT]: { next: OTHER } });
+    expect(await take()).toEqual({ taken: [], complete: true, more: false });
     expect(rig.record(SLOT)).toMatchObject({ owner: null, next: OTHER });
   });
 
-  it('that was handed to a term that is over is claimed by its successor, with full TTLs', async () => {
-    const { claim } = await scene({ [SLOT]: { next: DEAD } }, [ME, OTHER], {
+  it('that was handed to a term that is over is taken by its successor, with full TTLs', async () => {
+    const { take } = await scene({ [SLOT]: { next: DEAD } }, [ME, OTHER], {
       placement: placed(ME),
     });
-    expect(await claim()).toMatchObject({
-      claimed: [{ slot: SLOT, direct: false, record: { owner: ME, next: null } }],
+    expect(await take()).toMatchObject({
+      taken: [{ slot: SLOT, direct: false, record: { owner: ME, next: null } }],
     });
   });
 
-  it('of an ended term is claimed only by its successor, which appends a segment to the existing ones', async () => {
+  it('of an ended term is taken only by its successor, which appends a segment to the existing ones', async () => {
     const segments = [{ term: DEAD, from: 3, to: null }];
-    const { rig, claim } = await scene({ [SLOT]: { owner: DEAD, segments } }, [ME, OTHER], {
+    const { rig, take } = await scene({ [SLOT]: { owner: DEAD, segments } }, [ME, OTHER], {
       placement: placed(ME),
     });
-    expect(await claim()).toMatchObject({
-      claimed: [{ slot: SLOT, direct: false }],
+    expect(await take()).toMatchObject({
+      taken: [{ slot: SLOT, direct: false }],
       complete: true,
       more: false,
     });
     expect(rig.record(SLOT)).toMatchObject({ owner: ME, segments: [...segments, MINE] });
     const notSuccessor = await scene({ [SLOT]: { owner: DEAD } }, [ME, OTHER], { placement: placed(OTHER) });
-    expect(await notSuccessor.claim()).toEqual({ claimed: [], complete: true, more: false });
+    expect(await notSuccessor.take()).toEqual({ taken: [], complete: true, more: false });
   });
 
-  it('that never had an owner is claimed by its assigned term, once all workers of the process have begun', async () => {
+  it('that never had an owner is taken by its assigned term, once all workers of the process have begun', async () => {
     const none = Object.fromEntries(allSlots().map((slot) => [slot, {}]));
     const early = await scene(none, [ME, OTHER], { onlyHandedOver: true });
-    expect(await early.claim()).toEqual({ claimed: [], complete: true, more: false });
-    const { rig, claim } = await scene(none);
-    const { claimed } = await claim();
-    expect(claimed.length).toBeGreaterThan(20);
-    expect(claimed.length).toBeLessThan(44);
-    expect(rig.owned(ME)).toEqual(claimed.map(({ slot }) => slot).sort((a, b) => a - b));
+    expect(await early.take()).toEqual({ taken: [], complete: true, more: false });
+    const { rig, take } = await scene(none);
+    const { taken } = await take();
+    expect(taken.length).toBeGreaterThan(20);
+    expect(taken.length).toBeLessThan(44);
+    expect(rig.owned(ME)).toEqual(taken.map(({ slot }) => slot).sort((a, b) => a - b));
   });
 
   it('that names this term and is not served is served, with full TTLs and without a Txn', async () => {
     const record = { owner: ME, segments: [MINE] };
-    const { rig, claim } = await scene({ [SLOT]: record });
+    const { rig, take } = await scene({ [SLOT]: record });
     const { revision } = rig.store;
-    expect(await claim()).toMatchObject({
-      claimed: [{ slot: SLOT, direct: false, record }],
+    expect(await take()).toMatchObject({
+      taken: [{ slot: SLOT, direct: false, record }],
       complete: true,
       more: false,
     });
@@ -155,7 +151,7 @@ describe('a slot', () => {
       const serving = await scene({ [SLOT]: record }, [ME, OTHER], {
         [busy]: (slot: number) => slot === SLOT,
       });
-      expect(await serving.claim()).toEqual({ claimed: [], complete: true, more: false });
+      expect(await serving.take()).toEqual({ taken: [], complete: true, more: false });
     }
   });
 
@@ -164,7 +160,7 @@ describe('a slot', () => {
     const { connection, clock, view, play } = await scene({ [SLOT]: mine, [SLOT + 1]: mine });
     const term = { id: ME } as Term;
     const served: number[] = [];
-    const shard: Partial<ClaimingShard> = {
+    const shard: Partial<TakingShard> = {
       store: connection,
       regions: [],
       ownedSlots: new Map(),
@@ -184,63 +180,63 @@ describe('a slot', () => {
       renewing: new Set(),
       slots: { keeps },
     };
-    const claimer = new SlotClaimer(shard as ClaimingShard, host as unknown as ClaimingHost, view);
+    const taker = new SlotTaker(shard as TakingShard, host as unknown as TakingHost, view);
     const { living } = await play(readTerms(connection));
-    await play(claimer.claim(term, living, placed(ME, OTHER), false));
+    await play(taker.take(term, living, placed(ME, OTHER), false));
     expect(served).toEqual([SLOT + 1]);
   });
 
-  it('that is served is not claimed again by a term that does not know yet that it is over', async () => {
+  it('that is served is not taken again by a term that does not know yet that it is over', async () => {
     for (const record of [{ owner: DEAD }, { next: DEAD }, { next: ME }]) {
-      const { rig, claim } = await scene({ [SLOT]: record }, [ME, OTHER], {
+      const { rig, take } = await scene({ [SLOT]: record }, [ME, OTHER], {
         placement: placed(ME),
         isServing: (slot) => slot === SLOT,
       });
-      expect(await claim()).toEqual({ claimed: [], complete: true, more: false });
+      expect(await take()).toEqual({ taken: [], complete: true, more: false });
       expect(rig.record(SLOT)).toMatchObject(record);
     }
   });
 });
 
-describe('a claim', () => {
+describe('taking a slot', () => {
   it('of a slot whose owner is alive fails and changes nothing, even if this worker has not seen that owner', async () => {
     for (const record of [{ owner: OTHER }, { next: OTHER }]) {
-      const { rig, claim } = await scene({ [SLOT]: record }, [ME], { isServing: (slot) => slot !== SLOT });
+      const { rig, take } = await scene({ [SLOT]: record }, [ME], { isServing: (slot) => slot !== SLOT });
       const { revision } = rig.store;
-      expect(await claim()).toEqual({ claimed: [], complete: false, more: false });
+      expect(await take()).toEqual({ taken: [], complete: false, more: false });
       expect(rig.store.revision).toBe(revision);
     }
   });
 
   it('of a record that another term has changed fails, and reports that the view is outdated', async () => {
-    const { rig, view, set, claim } = await scene({ [SLOT]: { next: ME } });
+    const { rig, view, set, take } = await scene({ [SLOT]: { next: ME } });
     view.close();
     set(SLOT, { owner: OTHER });
-    expect(await claim()).toEqual({ claimed: [], complete: false, more: false });
+    expect(await take()).toEqual({ taken: [], complete: false, more: false });
     expect(rig.record(SLOT).owner).toBe(OTHER);
   });
 
   it('that crosses regions begins with the slots that requests wait for, and leaves some for later', async () => {
     const dead = Object.fromEntries(allSlots().map((slot) => [slot, { owner: DEAD }]));
     const last = allSlots().at(-1)!;
-    const { claim } = await scene(dead, [ME], { wanted: new Set([last]), claimsAtOnce: 1 });
-    const first = await claim();
+    const { take } = await scene(dead, [ME], { wanted: new Set([last]), txnsAtOnce: 1 });
+    const first = await take();
     expect(first).toMatchObject({ complete: true, more: true });
-    expect(first.claimed[0].slot).toBe(last);
-    const second = await claim();
+    expect(first.taken[0].slot).toBe(last);
+    const second = await take();
     expect(second).toMatchObject({ complete: true, more: false });
-    expect(new Set(second.claimed.map(({ slot }) => slot))).toEqual(new Set(allSlots()));
+    expect(new Set(second.taken.map(({ slot }) => slot))).toEqual(new Set(allSlots()));
   });
 
   it('of many slots is split into transactions, and one that fails does not undo the others', async () => {
     const dead = Object.fromEntries(allSlots().map((slot) => [slot, { owner: DEAD }]));
-    const { rig, view, set, claim } = await scene(dead, [ME]);
+    const { rig, view, set, take } = await scene(dead, [ME]);
     view.close();
     // The last slot is in the second transaction.
     set(63, { owner: OTHER });
-    const { claimed, complete } = await claim();
+    const { taken, complete } = await take();
     expect(complete).toBe(false);
-    expect(claimed.map(({ slot }) => slot)).toEqual(allSlots().slice(0, 63));
+    expect(taken.map(({ slot }) => slot)).toEqual(allSlots().slice(0, 63));
     expect(rig.owned(OTHER)).toEqual([63]);
   });
 

@@ -73,23 +73,23 @@ it('deletes them with the journal, once the successor has written checkpoints of
 it('ignores the state of a slot that has left the term and come back since', async () => {
   const { rig, owner, successor } = await busyOwner();
   const [slot] = owner.served;
-  const claimAt = (epoch: number, from: number) => ({
+  const takenAt = (epoch: number, from: number) => ({
     slot,
     direct: false,
     record: { ...rig.record(slot), epoch, segments: [{ term: owner.term, from, to: null }] },
   });
   // It has stayed, was handed back, or came back in a move that another worker finished.
-  const claims = [claimAt(1, 1), claimAt(1, 1_000_000), claimAt(3, 1)];
-  const points = readStartingPoints(newestReader(successor.connection), claims, successor.term);
+  const taken = [takenAt(1, 1), takenAt(1, 1_000_000), takenAt(3, 1)];
+  const points = readStartingPoints(newestReader(successor.connection), taken, successor.term);
   await rig.run(SOON_MS);
   expect((await points).map(({ chunk }) => chunk !== undefined)).toEqual([true, false, false]);
 });
 
 it('reads all groups in one round trip', async () => {
   const { rig, owner, successor } = await busyOwner();
-  const claims = [...owner.served].map((slot) => ({ slot, direct: false, record: rig.record(slot) }));
+  const taken = [...owner.served].map((slot) => ({ slot, direct: false, record: rig.record(slot) }));
   const range = vi.spyOn(successor.connection, 'range');
-  void readStartingPoints(newestReader(successor.connection), claims, successor.term);
+  void readStartingPoints(newestReader(successor.connection), taken, successor.term);
   const pages = Promise.all(range.mock.results.map(({ value }) => value));
   await rig.run(SOON_MS);
   expect((await pages).flatMap(({ entries }) => entries)).toHaveLength(GROUPS);

@@ -1,5 +1,5 @@
 /**
- * Takes slots over for this worker: claims them, promotes their copies in memory or loads their state from
+ * Takes slots for this worker: writes their records, promotes their copies in memory or loads their state from
  * the shard, and lets the worker serve them.
  */
 import type { Arenas } from '../../lock/table/arena.ts';
@@ -24,21 +24,21 @@ import type { StandbyHost, StandbyShard } from './standby/standby.ts';
 import { Arrival } from './takeover/arrival.ts';
 import { type Recovered, recoverInSteps } from './takeover/recovery.ts';
 import { describeDamaged, type OnDamaged } from './takeover/starting-points.ts';
-import { type Claim, type Claimant, claimSlots } from './takeover/takeover.ts';
+import { type TakenSlotAt, type NewOwner, takeSlots } from './takeover/takeover.ts';
 
 /**
- * Concurrent transactions, each claiming up to 63 slots, on a multi-region shard. If all were sent at once,
+ * Concurrent transactions, each taking up to 63 slots, on a multi-region shard. If all were sent at once,
  * some would time out.
  */
-const FAR_CLAIMS_AT_ONCE = 3;
+const FAR_TXNS_AT_ONCE = 3;
 
-export interface ClaimingShard
+export interface TakingShard
   extends StandbyShard, ShardWith<'currentTerm' | 'nextSeq' | 'ownedSlots' | 'serve'> {
   readonly arenas: Arenas;
   readonly handovers: Handovers;
 }
 
-export interface ClaimingHost extends WorkerWith<'clock' | 'requestTimeoutMs'> {
+export interface TakingHost extends WorkerWith<'clock' | 'requestTimeoutMs'> {
   readonly dependencies: Omit<StandbyHost, 'budget'>;
   readonly budget: BackgroundBudget;
   readonly wanted: ReadonlySet<number>;
@@ -48,25 +48,25 @@ export interface ClaimingHost extends WorkerWith<'clock' | 'requestTimeoutMs'> {
 
 type Living = ReadonlyMap<string, TermRecord>;
 
-const TAKEOVER_EFFECT = 'slots are not claimed or loaded, so their locks are unavailable';
+const TAKEOVER_EFFECT = 'slots are not taken or loaded, so their locks are unavailable';
 
-export class SlotClaimer {
+export class SlotTaker {
   readonly copies: Copies;
   readonly arrival: Arrival;
 
-  private readonly shard: ClaimingShard;
-  private readonly host: ClaimingHost;
+  private readonly shard: TakingShard;
+  private readonly host: TakingHost;
   private readonly view: SlotView;
   private readonly health: TaskHealth;
   /** The slots that each running load has yet to serve, and its term. */
   private readonly loading = new Map<Set<number>, Term>();
   /** Why a load in the background has failed, until the next attempt reports it. */
   private loadError: unknown;
-  /** There may be slots to claim that were not there before, or a claim has failed. */
+  /** There may be slots to take that were not there before, or an attempt has failed. */
   private due = true;
   private stopped = false;
 
-  constructor(shard: ClaimingShard, host: ClaimingHost, view: SlotView) {
+  constructor(shard: TakingShard, host: TakingHost, view: SlotView) {
     this.shard = shard;
     this.host = host;
     this.view = view;
@@ -79,12 +79,12 @@ export class SlotClaimer {
     return this.due;
   }
 
-  /** Requests another attempt to claim slots. */
+  /** Requests another attempt to take slots. */
   request(): void {
     this.due = true;
   }
 
-  /** Prevents any further slot from being served, even one whose claim is in progress. */
+  /** Prevents any further slot from being served, even one that is being taken. */
   stop(): void {
     this.stopped = true;
     this.copies.dropAll();
@@ -103,17 +103,17 @@ export class SlotClaimer {
   }
 
   /**
-   * Claims all slots that this worker should have, and serves them. Large loads continue in the background, so that
-   * slots that are claimed later need not wait for them.
+   * Takes all slots that this worker should have, and serves them. Large loads continue in the background, so that
+   * slots that are taken later need not wait for them.
    * @param areWorkersMissing other workers of the process are about to begin their terms
    * @throws ShardError, JournalError, RecoveryError if slots can't be loaded
    */
-  async claim(term: Term, living: Living, placement: Placement, areWorkersMissing: boolean): Promise<void> {
+  async take(term: Term, living: Living, placement: Placement, areWorkersMissing: boolean): Promise<void> {
     const { loadError } = this;
     this.loadError = undefined;
     try {
       if (loadError !== undefined) throw loadError;
-      const error = await this.claimAll(term, this.claimantOf(term, living, placement, areWorkersMissing));
+      const error = await this.takeAll(term, this.newOwnerOf(term, living, placement, areWorkersMissing));
       if (error !== undefined) this.health.failed(error);
       else if (this.loading.size === 0 && this.loadError === undefined) this.health.succeeded();
     } catch (error) {
@@ -122,7 +122,7 @@ export class SlotClaimer {
     }
   }
 
-  private claimantOf(term: Term, living: Living, placement: Placement, areWorkersMissing: boolean): Claimant {
+  private newOwnerOf(term: Term, living: Living, placement: Placement, areWorkersMissing: boolean): NewOwner {
     const { shard, host, copies } = this;
     const orphans = () =>
       Array.from(this.view.records, ([slot, { record }]) => ({ slot, record })).filter(
@@ -135,7 +135,7 @@ export class SlotClaimer {
     const mayShare = phase === 'share' && writableFormats(living.values()).placement > 0;
     return {
       term: term.id,
-      // After an outage, leases expire one by one. A late claim would make another worker drop its kept slots.
+      // After an outage, leases expire one by one. Taking slots late would cost another worker its kept ones.
       onlyIf: term.whileLeased,
       living,
       placement,
@@ -143,27 +143,27 @@ export class SlotClaimer {
       lastTerm: candidates(living, shard.regions).includes(term.id) ? copies.kept?.term : undefined,
       shares: (slot) => mayShare && !copies.standby?.hasCopy(slot),
       wanted: host.wanted,
-      claimsAtOnce: shard.regions.length > 1 ? FAR_CLAIMS_AT_ONCE : Infinity,
+      txnsAtOnce: shard.regions.length > 1 ? FAR_TXNS_AT_ONCE : Infinity,
       nextSeq: () => shard.nextSeq,
       isServing: (slot) => shard.ownedSlots.has(slot) || this.isLoading(term, slot),
       isHandingOver: (slot) => shard.handovers.isOpen(slot) || host.slots.keeps(slot),
     };
   }
 
-  /** Returns the error if a claim has failed. */
-  private async claimAll(term: Term, claimant: Claimant): Promise<unknown> {
+  /** Returns the error if a transaction has failed. */
+  private async takeAll(term: Term, newOwner: NewOwner): Promise<unknown> {
     const { shard, host, view } = this;
-    this.due = claimant.onlyHandedOver;
+    this.due = newOwner.onlyHandedOver;
     for (let hasMore = true; hasMore && this.isCurrent(term);) {
       const startedAt = host.clock.now();
-      const { claimed, complete, more, error } = await claimSlots(shard.store, claimant, view);
+      const { taken, complete, more, error } = await takeSlots(shard.store, newOwner, view);
       if (!complete) {
         this.due = true;
         view.distrust();
       }
       // Slots that were handed over need no journal.
       for (const isDirect of [true, false]) {
-        const group = claimed.filter(({ direct }) => direct === isDirect);
+        const group = taken.filter(({ direct }) => direct === isDirect);
         if (group.length > 0 && this.isCurrent(term)) await this.recover(term, group, startedAt);
       }
       if (error !== undefined) return error;
@@ -172,11 +172,11 @@ export class SlotClaimer {
     return undefined;
   }
 
-  private async recover(term: Term, claimed: readonly Claim[], startedAt: number): Promise<void> {
+  private async recover(term: Term, taken: readonly TakenSlotAt[], startedAt: number): Promise<void> {
     const { shard, host, copies } = this;
-    const revision = Math.max(...claimed.map((claim) => claim.revision));
+    const revision = Math.max(...taken.map((slot) => slot.revision));
     const reader = shard.store.readerFrom?.(revision) ?? newestReader(shard.store);
-    const left = new Map(claimed.map((claim) => [claim.slot, claim]));
+    const left = new Map(taken.map((one) => [one.slot, one]));
     let claims = 0;
     const serve = (step: readonly Recovered[]): boolean => {
       for (const { slot } of step) {
@@ -186,22 +186,22 @@ export class SlotClaimer {
       return this.serve(term, step);
     };
 
-    const kept = await copies.promoteKept(reader, claimed);
+    const kept = await copies.promoteKept(reader, taken);
     if (!serve(kept)) return;
     const promoted = (await copies.standby?.promote(reader, [...left.values()])) ?? [];
     if (!serve(promoted)) return;
     const unloaded = [...left.values()];
     const loaded = this.load(term, reader, unloaded, serve).then(() => {
       if (!this.isCurrent(term)) return;
-      shard.report.log(claimed[0].direct ? 'debug' : 'info', 'slots taken over', undefined, {
-        slots: claimed.length,
+      shard.report.log(taken[0].direct ? 'debug' : 'info', 'slots taken over', undefined, {
+        slots: taken.length,
         claims,
         ...(kept.length > 0 && { fromLastTerm: kept.length }),
         ...(promoted.length > 0 && { fromStandby: promoted.length }),
         ms: Math.round(host.clock.now() - startedAt),
       });
     });
-    if (claimed[0].direct || checkpointBytesOf(unloaded) < LIMITS.largeLoadBytesMin) return loaded;
+    if (taken[0].direct || checkpointBytesOf(unloaded) < LIMITS.largeLoadBytesMin) return loaded;
     void loaded.catch((error: unknown) => (this.loadError = error)).finally(() => this.request());
   }
 
@@ -209,7 +209,7 @@ export class SlotClaimer {
   private async load(
     term: Term,
     reader: Reader,
-    claimed: readonly Claim[],
+    taken: readonly TakenSlotAt[],
     serve: (step: readonly Recovered[]) => boolean,
   ): Promise<void> {
     const { shard, host, loading } = this;
@@ -225,10 +225,10 @@ export class SlotClaimer {
       pause: () => sleep(host.clock, 0),
       onDamaged,
     };
-    const slots = new Set(claimed.map(({ slot }) => slot));
+    const slots = new Set(taken.map(({ slot }) => slot));
     loading.set(slots, term);
     try {
-      for await (const step of recoverInSteps(reader, claimed, successor, urgencyOf)) {
+      for await (const step of recoverInSteps(reader, taken, successor, urgencyOf)) {
         for (const { slot } of step) slots.delete(slot.number);
         if (!serve(step)) return;
       }
@@ -262,6 +262,6 @@ function checkpointBytesOf(slots: readonly { readonly record: SlotRecord }[]): n
   return slots.reduce((sum, { record }) => sum + (record.checkpoint?.bytes ?? 0), 0);
 }
 
-function toOwnedSlot({ claimed, slot, checkpointCounter, checkpointBytes }: Recovered): OwnedSlot {
-  return cleanSlot(slot, claimed.record, checkpointCounter, checkpointBytes);
+function toOwnedSlot({ taken, slot, checkpointCounter, checkpointBytes }: Recovered): OwnedSlot {
+  return cleanSlot(slot, taken.record, checkpointCounter, checkpointBytes);
 }
