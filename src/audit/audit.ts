@@ -10,6 +10,7 @@ import type { RejectedRequests } from '../worker/channel/rejected.ts';
 import { AuditLog } from './log/log.ts';
 import { type AuditQueries, type AuditTrail, AuditUnavailable, type Found, type Query } from './query.ts';
 import type { RejectionCode } from './kafka/rejections.ts';
+import { OVERDUE_WARN_MS } from './running-time.ts';
 import type { StageName, StageUpdate } from './stage.ts';
 import type { AuditReport, AuditTask, AuditThreadData } from './thread.ts';
 
@@ -19,6 +20,7 @@ const TRAIL_LAG_WARN_MS = 15_000;
 const AUDIT_QUERIES_MAX = 1_000;
 /** From this use of their watermark on, embedded shards need the free space that the log would grow into. */
 const SHORT_RATIO = 0.9;
+const DAY_MS = 86_400_000;
 
 export type AuditLogger = (
   level: 'info' | 'warn' | 'error',
@@ -39,6 +41,7 @@ interface StageState {
   /** The wall-clock time up to which all events have been delivered. Only the readers have it. */
   reachedMs: number | undefined;
   isBehind: boolean;
+  isOverdue: boolean;
 }
 
 export class AuditThread implements AuditTrail, AuditQueries {
@@ -48,7 +51,7 @@ export class AuditThread implements AuditTrail, AuditQueries {
   private readonly pending = new Map<number, PendingQuery>();
   private readonly queryMs: number;
   private readonly states = new Map<StageName, StageState>();
-  private readonly backlogs = new Map<string, ShardBacklog>();
+  private readonly backlogs = new Map<string, ShardBacklog & { readonly overdueMs: number }>();
   private published = 0;
   private lastId = 0;
   private worker: Worker | undefined;
@@ -64,7 +67,13 @@ export class AuditThread implements AuditTrail, AuditQueries {
     if (data.log !== undefined) stages.push('log');
     for (const stage of [...stages, 'backlog' as const]) {
       const reachedMs = stage === 'kafka' || stage === 'log' ? Date.now() : undefined;
-      this.states.set(stage, { errors: 0, stuckSince: undefined, reachedMs, isBehind: false });
+      this.states.set(stage, {
+        errors: 0,
+        stuckSince: undefined,
+        reachedMs,
+        isBehind: false,
+        isOverdue: false,
+      });
     }
   }
 
@@ -80,7 +89,10 @@ export class AuditThread implements AuditTrail, AuditQueries {
     await stored?.close();
     thread.begin();
     // On this thread, because the audit thread may be too busy or dead.
-    setInterval(() => thread.warnOfLag(), LIMITS.trailPollMs).unref();
+    setInterval(() => {
+      thread.warnOfLag();
+      thread.warnOfOverdue();
+    }, LIMITS.trailPollMs).unref();
     return thread;
   }
 
@@ -105,14 +117,24 @@ export class AuditThread implements AuditTrail, AuditQueries {
   /** The state of each stage, for the metrics. */
   stages(): AuditStage[] {
     const now = performance.now();
+    const backlogs = [...this.backlogs.values()];
     return [...this.states].map(([stage, { errors, stuckSince = now, reachedMs }]) => ({
       stage,
       errors,
       stuckMs: now - stuckSince,
       ...(reachedMs !== undefined && { lagMs: Math.max(0, Date.now() - reachedMs) }),
       ...(stage === 'kafka' && { published: this.published }),
-      ...(stage === 'backlog' && { backlogs: [...this.backlogs.values()] }),
+      ...(stage === 'log' && { overdueMs: this.logOverdueMs }),
+      ...(stage === 'backlog' && {
+        backlogs,
+        overdueMs: Math.max(0, ...backlogs.map(({ overdueMs }) => overdueMs)),
+      }),
     }));
+  }
+
+  private get logOverdueMs(): number {
+    const now = Date.now();
+    return Math.max(0, now - (this.oldestMs ?? now) - this.data.log!.retention.days * DAY_MS);
   }
 
   /** Keeps the publisher informed of how many slots this process owns in each shard. */
@@ -180,9 +202,9 @@ export class AuditThread implements AuditTrail, AuditQueries {
     if (report.kind === 'sent') return void (this.published += report.events);
     if (report.kind === 'reached') return void (this.states.get(report.stage)!.reachedMs = report.wallMs);
     if (report.kind === 'trimmed') {
-      const { shard, ratio } = report;
+      const { shard, ratio, overdueMs } = report;
       const droppedBytes = report.droppedBytes + (this.backlogs.get(shard)?.droppedBytes ?? 0);
-      if (this.hasShard(shard)) this.backlogs.set(shard, { shard, ratio, droppedBytes });
+      if (this.hasShard(shard)) this.backlogs.set(shard, { shard, ratio, droppedBytes, overdueMs });
       return;
     }
     const query = this.takePending(report.id);
@@ -205,6 +227,17 @@ export class AuditThread implements AuditTrail, AuditQueries {
       if (isBehind)
         this.log('warn', 'the audit trail is falling behind; the shards keep only so much', fields);
       else this.log('info', 'the audit trail has caught up', fields);
+    }
+  }
+
+  private warnOfOverdue(): void {
+    for (const { stage, overdueMs = 0 } of this.stages()) {
+      const state = this.states.get(stage as StageName)!;
+      if (overdueMs === 0) state.isOverdue = false;
+      if (overdueMs < OVERDUE_WARN_MS || state.isOverdue) continue;
+      state.isOverdue = true;
+      const message = 'audit events are kept longer than configured, because only running time counts';
+      this.log('warn', message, { stage, overdueMs });
     }
   }
 

@@ -35,9 +35,9 @@ export interface Trimmed {
 
 export class Backlog {
   readonly store: ShardStore;
+  readonly silence: ReaderSilence;
   private readonly clock: Clock;
   private readonly finder: TermFinder;
-  private readonly silence: ReaderSilence;
   private history: string | undefined;
   private revision = 0;
   /** A revision of the shard and when it was seen, to time how long the readers take to pass it. */
@@ -67,13 +67,14 @@ export class Backlog {
       this.probe = { revision: found.revision, at: this.clock.now() };
       this.isLagging = false;
       this.stopMeasuring();
+      this.silence.clear();
       return { ratio: 0, droppedBytes: 0, losers: [] };
     }
-    const readers = await this.findReaders(expected, found.revision);
+    const oldest = [...found.terms.values()].reduce((a, b) => (b.modRevision < a.modRevision ? b : a));
+    const readers = await this.findReaders(expected, found.revision, oldest.key);
     const needed = readers.size === 0 ? 0 : Math.min(found.revision, ...readers.values());
     await this.deleteUpTo(needed, found);
-    const oldest = Math.min(...Array.from(found.terms.values(), ({ modRevision }) => modRevision));
-    const gone = Math.max(needed, oldest - 1);
+    const gone = Math.max(needed, oldest.modRevision - 1);
     this.timeReaders(gone, found.revision);
     const { bytes, bytesMax } = await this.measure(gone);
     let droppedBytes = 0;
@@ -92,12 +93,17 @@ export class Backlog {
   /** Another process keeps the limit for now. The next `trim` therefore times the readers before it reads any sizes. */
   suspend(): void {
     this.probe = { revision: Infinity, at: Infinity };
+    this.silence.clear();
     this.isLagging = false;
     this.stopMeasuring();
   }
 
   /** Returns the position of each reader for which entries are kept, and deletes the records of abandoned logs. */
-  private async findReaders(expected: readonly string[], revision: number): Promise<Map<string, number>> {
+  private async findReaders(
+    expected: readonly string[],
+    revision: number,
+    oldestKey: string,
+  ): Promise<Map<string, number>> {
     const [records, history] = await Promise.all([readReaders(this.store), readHistory(this.store)]);
     if (history !== (this.history ?? history) || revision < this.revision) {
       this.probe = { revision: Infinity, at: -Infinity };
@@ -108,7 +114,7 @@ export class Backlog {
     this.revision = revision;
     const readers = new Map(expected.map((id) => [id, passedIn(history, records.get(id))]));
     const others = [...records].filter(([id]) => !readers.has(id));
-    const gone = await this.silence.findGone(others);
+    const gone = await this.silence.findGone(others, oldestKey);
     for (const [id, record] of others) {
       const passed = passedIn(history, record);
       // A retired reader that has let the backlog overflow would keep it at its limit.

@@ -7,48 +7,106 @@ import type { Clock } from '../platform/clock.ts';
 import { LIMITS } from '../platform/limits.ts';
 import { ShardError, type ShardStore } from '../storage/store.ts';
 import { type ReaderRecord, replaceReader } from '../storage/trail/readers.ts';
+import { timeOf } from './chain.ts';
+import { saveIntervalMs } from './running-time.ts';
 
-/** A process that stops forgets at most this much of a reader's silence. */
-const RECORD_EVERY_MS = 600_000;
+/** A reader that runs writes its record within the shortest interval, so its silence is rarely stored. */
+const SAVE_EVERY_MS = { min: 5_000, max: 600_000 };
+
+/** A record that this process has seen unchanged, apart from its `silentMs`, since `since` on the monotonic clock. */
+interface Watched {
+  readonly record: ReaderRecord;
+  readonly since: number;
+  /** The reader's silence at `since`. */
+  readonly earlierMs: number;
+}
 
 export class ReaderSilence {
   private readonly store: ShardStore;
   private readonly clock: Clock;
   private readonly onGone: (reader: string) => void;
+  private readonly startedAt: number;
   private gone = new Set<string>();
-  /** By reader: its record as JSON, and when this process first saw that. */
-  private seen = new Map<string, { readonly text: string; readonly at: number }>();
+  private watched = new Map<string, Watched>();
 
   constructor(store: ShardStore, clock: Clock, onGone: (reader: string) => void) {
     this.store = store;
     this.clock = clock;
     this.onGone = onGone;
+    this.startedAt = clock.now();
   }
 
-  /** Returns those of the readers that have been silent for `trailReaderMs`. */
-  async findGone(records: readonly (readonly [id: string, ReaderRecord])[]): Promise<Set<string>> {
+  /** How long ago, by the wall clock, the most silent of the remaining readers should have been given up. */
+  get overdueMs(): number {
+    const times = [...this.watched].flatMap(([id, { record }]) => (this.gone.has(id) ? [] : [record.at]));
+    return Math.max(0, this.clock.wallMs() - LIMITS.trailReaderMs - Math.min(...times));
+  }
+
+  /**
+   * Returns those of the readers that have been silent for `trailReaderMs`.
+   *
+   * @param oldestKey of the oldest entry that the shard keeps
+   * @throws ShardError
+   */
+  async findGone(
+    records: readonly (readonly [id: string, ReaderRecord])[],
+    oldestKey: string,
+  ): Promise<Set<string>> {
     const now = this.clock.now();
-    const before = this.seen;
-    this.seen = new Map();
+    const watched = new Map<string, Watched>();
     const gone = new Set<string>();
-    const writes: Promise<void>[] = [];
     for (const [id, record] of records) {
-      const text = JSON.stringify(record);
-      const at = before.get(id)?.text === text ? before.get(id)!.at : now;
-      this.seen.set(id, { text, at });
-      const { silentMs: recordedMs = 0 } = record;
-      const silentMs = recordedMs + Math.floor(now - at);
-      if (silentMs >= LIMITS.trailReaderMs) gone.add(id);
+      const known = this.watched.get(id);
+      const isSame = known?.record.at === record.at && known.record.revision === record.revision;
+      const one = isSame
+        ? { ...known, record }
+        : { record, since: now, earlierMs: record.silentMs ?? (await this.inheritedMs(record, oldestKey)) };
+      watched.set(id, one);
+      if (silenceOf(one, now) < LIMITS.trailReaderMs) continue;
+      gone.add(id);
       // A record that already says so has been reported by the process that wrote it.
-      if (recordedMs >= LIMITS.trailReaderMs) continue;
-      if (gone.has(id) && !this.gone.has(id)) this.onGone(id);
-      if (now - at >= RECORD_EVERY_MS)
-        writes.push(replaceReader(this.store, id, record, { ...record, silentMs }));
+      if (!this.gone.has(id) && (record.silentMs ?? 0) < LIMITS.trailReaderMs) this.onGone(id);
     }
-    this.gone = gone;
+    [this.watched, this.gone] = [watched, gone];
+    await this.save(saveIntervalMs(now - this.startedAt, SAVE_EVERY_MS), now);
+    return gone;
+  }
+
+  /** Stores the silence of each record to which this process would add at least `minMs`. */
+  async save(minMs = 1, now = this.clock.now()): Promise<void> {
+    const writes = [...this.watched].map(async ([id, one]) => {
+      const { record } = one;
+      const { silentMs: savedMs = 0 } = record;
+      const silentMs = silenceOf(one, now);
+      if (savedMs >= LIMITS.trailReaderMs || silentMs - savedMs < minMs) return;
+      const saved = { ...record, silentMs };
+      await replaceReader(this.store, id, record, saved);
+      this.watched.set(id, { ...one, record: saved });
+    });
     // A full shard rejects these writes, and must still be trimmed. This process goes on counting.
     for (const write of await Promise.allSettled(writes))
       if (write.status === 'rejected' && !(write.reason instanceof ShardError)) throw write.reason;
-    return gone;
   }
+
+  /** Stops watching the records, because the shard keeps no entries or another process trims it. */
+  clear(): void {
+    this.watched = new Map();
+  }
+
+  /**
+   * The silence before the upgrade, for a record of an older version. Versions up to 0.9.0 ignored a record once it was
+   * a day old, but could leave it in the shard. It shows in a record that is a day older than every entry. A reader
+   * that runs with a wrong clock looks the same, so the record is still watched for long enough to see it change.
+   */
+  private async inheritedMs({ at }: ReaderRecord, oldestKey: string): Promise<number> {
+    if (this.clock.wallMs() - at < LIMITS.trailReaderMs) return 0;
+    const oldest = await this.store.get(oldestKey);
+    const isAbandoned = ((oldest && timeOf(oldest.value)) ?? at) - at >= LIMITS.trailReaderMs;
+    return isAbandoned ? LIMITS.trailReaderMs - LIMITS.trailMeasureAfterMs : 0;
+  }
+}
+
+/** Several processes time the same silence, so their counts don't add up. */
+function silenceOf({ record, since, earlierMs }: Watched, now: number): number {
+  return Math.max(record.silentMs ?? 0, earlierMs + Math.floor(now - since));
 }

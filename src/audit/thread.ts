@@ -59,6 +59,7 @@ export type AuditReport =
       readonly shard: string;
       readonly ratio: number;
       readonly droppedBytes: number;
+      readonly overdueMs: number;
     }
   | {
       readonly kind: 'log';
@@ -84,8 +85,12 @@ async function serve(main: MessagePort, data: AuditThreadData): Promise<void> {
   const shards = new OpenShards(data.dataFolder);
   shards.set(data.shards);
   const expected = kafka === undefined ? [] : [KAFKA_READER];
-  const trimmer = new Trimmer(expected, systemClock, stageOf('backlog'), (shard, { ratio, droppedBytes }) =>
-    post({ kind: 'trimmed', shard, ratio, droppedBytes }),
+  const trimmer = new Trimmer(
+    expected,
+    systemClock,
+    stageOf('backlog'),
+    (shard, { ratio, droppedBytes }, overdueMs) =>
+      post({ kind: 'trimmed', shard, ratio, droppedBytes, overdueMs }),
   );
   trimmer.mayDelete = !data.isGateway;
   const history = data.log && (await openHistory(data.log, shards, identity, trimmer, stageOf('log'), post));

@@ -18,6 +18,9 @@ import type { Stage } from './stage.ts';
 
 const WARNING_RATIO = 0.5;
 
+/** @param overdueMs for how much longer than a day entries have been kept for a silent reader, by the wall clock */
+type OnTrimmed = (shard: string, trimmed: Trimmed, overdueMs: number) => void;
+
 interface Shard {
   readonly backlog: Backlog;
   /** By reader: what this process has written last, and when by the monotonic clock. */
@@ -38,17 +41,12 @@ export class Trimmer {
   private readonly expected: readonly string[];
   private readonly clock: Clock;
   private readonly stage: Stage;
-  private readonly onTrimmed: (shard: string, trimmed: Trimmed) => void;
+  private readonly onTrimmed: OnTrimmed;
   private readonly bookmarks = new Map<string, Bookmark>();
   private readonly shards = new Map<ShardStore, Shard>();
 
   /** @param expected readers for which entries are kept even if this process has no bookmark of theirs */
-  constructor(
-    expected: readonly string[],
-    clock: Clock,
-    stage: Stage,
-    onTrimmed: (shard: string, trimmed: Trimmed) => void,
-  ) {
+  constructor(expected: readonly string[], clock: Clock, stage: Stage, onTrimmed: OnTrimmed) {
     this.expected = expected;
     this.clock = clock;
     this.stage = stage;
@@ -80,11 +78,17 @@ export class Trimmer {
     if (shard !== undefined) shard.isDelegated = isDelegated;
   }
 
-  /** Records the last positions, and stops. */
+  /** Records the last positions and the silence of the other readers, and stops. */
   async stop(): Promise<void> {
     const shards = [...this.shards.values()];
     this.shards.clear();
-    await Promise.all(shards.map((shard) => shard.pass.then(() => this.pass(shard))));
+    await Promise.all(
+      shards.map(async (shard) => {
+        await shard.pass;
+        await this.pass(shard);
+        await shard.backlog.silence.save();
+      }),
+    );
   }
 
   private async run(store: ShardStore): Promise<void> {
@@ -145,7 +149,7 @@ export class Trimmer {
     const { name } = shard.backlog.store;
     if (shard.isDelegated || !this.mayDelete) {
       shard.backlog.suspend();
-      return this.onTrimmed(name, { ratio: 0, droppedBytes: 0, losers: [] });
+      return this.onTrimmed(name, { ratio: 0, droppedBytes: 0, losers: [] }, 0);
     }
     const trimmed = await shard.backlog.trim([...this.expected, ...this.bookmarks.keys()]);
     const { ratio, droppedBytes: bytes, losers: readers } = trimmed;
@@ -160,6 +164,6 @@ export class Trimmer {
         shard: name,
       });
     shard.hasWarned = ratio > WARNING_RATIO;
-    this.onTrimmed(name, trimmed);
+    this.onTrimmed(name, trimmed, shard.backlog.silence.overdueMs);
   }
 }

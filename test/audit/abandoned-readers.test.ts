@@ -1,6 +1,7 @@
 import fc from 'fast-check';
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { Backlog } from '../../src/audit/backlog.ts';
+import { TRAIL_VERSION } from '../../src/lock/journal/trail.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
 import { trailKey, trailReaderKey } from '../../src/storage/slots/records.ts';
 import { KAFKA_READER } from '../../src/storage/trail/readers.ts';
@@ -43,4 +44,88 @@ it('deletes the position of a log that has been gone for a day, through restarts
     }
   });
   await fc.assert(check, { numRuns: 5 });
+});
+
+describe('the silence of a reader', () => {
+  /** A shard with one entry, and the record of a reader that has not passed it. */
+  function setUp(record: { ageMs: number; silentMs?: number }, entryAgeMs = 0) {
+    const cluster = new TrailCluster(1);
+    const [shard] = cluster.shards;
+    const write = (revision: number): void => {
+      const at = cluster.clock.wallMs() - record.ageMs;
+      cluster.put(
+        shard,
+        trailReaderKey(KAFKA_READER),
+        JSON.stringify({ revision, at, silentMs: record.silentMs }),
+      );
+    };
+    write(0);
+    const entry = Buffer.alloc(9, TRAIL_VERSION);
+    entry.writeBigUInt64LE(BigInt(Math.floor(cluster.clock.wallMs() - entryAgeMs)), 1);
+    cluster.put(shard, trailKey('a', 1), entry);
+    cluster.put(shard, trailReaderKey('own'), JSON.stringify({ revision: 1e9, at: 0 }));
+    const start = (): Backlog => {
+      const { clock, connections } = cluster.start(() => {});
+      return new Backlog(
+        connections.find(({ name }) => name === shard.name)!,
+        clock,
+      );
+    };
+    const run = async (seconds: number, ...backlogs: Backlog[]): Promise<void> => {
+      for (let second = 0; second < seconds; second++)
+        await Promise.all([...backlogs.map((backlog) => backlog.trim(['own'])), cluster.pass(1_000)]);
+    };
+    const savedMs = (): number =>
+      JSON.parse(Buffer.from(shard.get(trailReaderKey(KAFKA_READER))!.value).toString()).silentMs;
+    const isKept = (): boolean => shard.get(trailKey('a', 1)) !== undefined;
+    return { cluster, write, start, run, savedMs, isKept };
+  }
+
+  it('adds up over short runs that end in a crash', async () => {
+    const { start, run, isKept } = setUp({ ageMs: 0, silentMs: LIMITS.trailReaderMs - 60_000 });
+    for (let i = 0; i < 4; i++) await run(14, start());
+    expect(isKept()).toBe(true);
+    for (let i = 0; i < 2; i++) await run(14, start());
+    expect(isKept()).toBe(false);
+  });
+
+  it('is stored at a stop', async () => {
+    const { cluster, start, run, savedMs } = setUp({ ageMs: 0, silentMs: 0 });
+    const backlog = start();
+    await run(3, backlog);
+    await Promise.all([backlog.silence.save(), cluster.pass(1_000)]);
+    expect(savedMs() / 1_000).toBeCloseTo(3, 0);
+  });
+
+  it('is counted in full by a steady process while another keeps restarting', async () => {
+    const { start, run, isKept } = setUp({ ageMs: 0, silentMs: LIMITS.trailReaderMs - 300_000 });
+    const steady = start();
+    for (let i = 0; i < 15; i++) {
+      expect(isKept()).toBe(true);
+      await run(7, steady, start());
+      await run(14, steady);
+    }
+    expect(isKept()).toBe(false);
+  });
+
+  it.each([
+    ['an older version had given up', { ageMs: 72 * HOUR_MS }, 0, false],
+    ['has entries from its time', { ageMs: 72 * HOUR_MS }, 71 * HOUR_MS, true],
+    ['this version wrote before a long stop', { ageMs: 72 * HOUR_MS, silentMs: 0 }, 0, true],
+  ])('of a record that is three days old and %s', async (_, record, entryAgeMs, stays) => {
+    const { start, run, isKept } = setUp(record, entryAgeMs);
+    const backlog = start();
+    await run(20, backlog);
+    expect([isKept(), Math.floor(backlog.silence.overdueMs / HOUR_MS)]).toEqual([stays, stays ? 48 : 0]);
+  });
+
+  it('never ends the wait for a running reader of an older version whose clock is behind', async () => {
+    const { write, start, run, isKept } = setUp({ ageMs: 72 * HOUR_MS });
+    const backlog = start();
+    for (let i = 0; i < 6; i++) {
+      write(i % 2);
+      await run(8, backlog);
+    }
+    expect(isKept()).toBe(true);
+  });
 });

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { deflateRawSync } from 'node:zlib';
 import fc from 'fast-check';
-import { open as openLmdb } from 'lmdb';
+import { open as openLmdb, type RootDatabase } from 'lmdb';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { Chain } from '../../src/audit/chain.ts';
 import type { Head } from '../../src/audit/heads.ts';
@@ -52,6 +52,19 @@ async function hold(lock: string, principal: string, now = WALL, wallMs = now): 
 
 function idle(now: number): Promise<void> {
   return log.write({ ...log.bookmark, heads: new Map() }, now);
+}
+
+async function editStored(edit: (db: RootDatabase<Buffer, Buffer>) => void): Promise<void> {
+  await log.close();
+  const db = openLmdb<Buffer, Buffer>({
+    path: folder,
+    noSubdir: false,
+    encoding: 'binary',
+    keyEncoding: 'binary',
+  });
+  edit(db);
+  await db.close();
+  open();
 }
 
 function ask(about: Query['about'], more: Partial<Query> = {}): Found {
@@ -182,6 +195,38 @@ describe('the audit log', () => {
     expect(numbers(ask({ slot: SLOT, lock: 'a' }))).toEqual([6, 5, 4, 3]);
     await hold('a', 'ci', 11 * DAY_MS);
     expect(numbers(ask({ slot: SLOT, lock: 'a' }))).toEqual([8, 7, 6, 5]);
+  });
+
+  it('keeps the age that the groups of an older version had at its last write', async () => {
+    for (const day of [0, 20, 29]) await hold('a', 'ci', 0, WALL + day * DAY_MS);
+    await editStored((db) => {
+      for (const { key, value } of db.getRange({ start: Buffer.from('g'), end: Buffer.from('h') }))
+        db.putSync(key, Buffer.from(JSON.stringify({ ...JSON.parse(String(value)), ranMs: undefined })));
+    });
+    const left = async (ranDays: number): Promise<number[]> => {
+      await log.write({ ...log.bookmark, heads: new Map() }, ranDays * DAY_MS, WALL + 4_000 * DAY_MS);
+      return numbers(ask({ slot: SLOT, lock: 'a' }));
+    };
+    expect(await left(0)).toEqual([6, 5, 4, 3, 2, 1]);
+    expect(await left(2)).toEqual([6, 5, 4, 3]);
+    expect(await left(22)).toEqual([6, 5]);
+    expect(await left(31)).toEqual([]);
+  });
+
+  it.each([
+    ['stop', 500],
+    ['crash', 4_000],
+  ])('deletes old events of an idle log over many short runs that each end in a %s', async (end, runMs) => {
+    await hold('a', 'ci', 0);
+    for (let run = 1; run <= 5; run++) {
+      if (end === 'stop') await log.close();
+      else await (log as unknown as { db: RootDatabase }).db.close();
+      open({ ...PLENTY, days: (4.5 * runMs) / DAY_MS });
+      await idle(0);
+      await idle(runMs);
+      expect(numbers(ask({ slot: SLOT, lock: 'a' }))).toEqual(run < 5 ? [2, 1] : []);
+    }
+    expect(deleted).toMatchObject([{ limit: 'audit-days' }]);
   });
 
   it('reports every deleted byte, at once and then in one line per minute', () => {

@@ -112,7 +112,7 @@ function addHealth(registry: Registry, health: SinkHealth): void {
   });
   const overdue = new Gauge({
     name: 'holdfast_sink_overdue_days',
-    help: 'Days that PostgreSQL still has although they are due to be archived or dropped.',
+    help: 'Days that PostgreSQL still has although they are older than its retention.',
     registers,
     collect() {
       this.set(health.overdueDays);

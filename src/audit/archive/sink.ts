@@ -6,6 +6,7 @@ import type { KafkaSettings } from '../../platform/config/kafka.ts';
 import type { S3Location } from '../../platform/config/urls/s3-url.ts';
 import { extraAuthorities, kafkaSecrets, postgresSecrets } from '../../platform/secrets/outgoing.ts';
 import { SecretWatcher } from '../../platform/secrets/watcher.ts';
+import { saveIntervalMs } from '../running-time.ts';
 import type { Report } from '../stage.ts';
 import { Database } from './postgres/database.ts';
 import { DAY_MS, dayOf } from './postgres/days.ts';
@@ -15,7 +16,7 @@ import { Intake } from './intake.ts';
 import { OldDays } from './s3/old-days.ts';
 import { serveMetrics } from './metrics.ts';
 import { recordProgress } from './progress.ts';
-import { SinkHealth, type SinkRun, untilDone } from './retries.ts';
+import { reasonOf, SinkHealth, type SinkRun, untilDone } from './retries.ts';
 import { within } from '../../platform/clock.ts';
 
 /** How long a stopping sink waits for work in progress. */
@@ -24,6 +25,8 @@ const SINK_STOP_MS = 8_000;
 const ARCHIVE_EVERY_MS = 60_000;
 /** Delay before the next attempt to archive a day that a reader or another sink is busy with. */
 const ARCHIVE_RETRY_MS = 5_000;
+/** How often a sink stores its running time. When another sink starts, the time that is not stored yet is lost. */
+const COUNT_EVERY_MS = { min: 1_000, max: 5_000 };
 /** Days for which tables are created in advance. */
 const DAYS_AHEAD = 2;
 
@@ -70,7 +73,7 @@ export async function runSink(settings: SinkSettings, report: Report, signal: Ab
     const objects = settings.s3 && new (await import('./s3/objects.ts')).Objects(settings.s3, run);
     const oldDays = new OldDays(database, objects, run, retention);
     parts.push(intake.start(), createComingDays(database, run), archiveOldDays(database, oldDays, run));
-    parts.push(recordProgress(database, intake, run));
+    parts.push(recordProgress(database, intake, run), countRunningTime(database, retention, run));
     if (objects !== undefined) parts.push(archiveHeads(settings.kafka, objects, run));
     // Parts that wait for a hung server do not notice the signal.
     await Promise.race([Promise.all(parts), stop.aborted || once(stop, 'abort')]);
@@ -92,6 +95,26 @@ async function createComingDays(database: Database, run: SinkRun): Promise<void>
     const ahead = Array.from({ length: DAYS_AHEAD + 1 }, (_, i) => dayOf(Date.now() + i * DAY_MS));
     await untilDone('PostgreSQL', run, () => database.createDays(ahead));
     await pause(ARCHIVE_EVERY_MS, undefined, { signal: run.stop });
+  }
+}
+
+/** @throws AbortError */
+async function countRunningTime(database: Database, retention: Retention, run: SinkRun): Promise<void> {
+  await untilDone('PostgreSQL', run, () => database.prepare());
+  const startedAt = performance.now();
+  try {
+    for (;;) {
+      await pause(saveIntervalMs(performance.now() - startedAt, COUNT_EVERY_MS), undefined, {
+        signal: run.stop,
+      });
+      await untilDone('PostgreSQL', run, () => retention.countDown());
+    }
+  } finally {
+    await retention
+      .countDown()
+      .catch((error: unknown) =>
+        run.report('warn', 'the last seconds of running time were not stored', { why: reasonOf(error) }),
+      );
   }
 }
 

@@ -32,6 +32,7 @@ import type { Head } from '../heads.ts';
 import { DICTIONARY } from './deflater.ts';
 import type { Deletion } from './deletions.ts';
 import { type CompressedEvents, PendingEvents } from './pending-events.ts';
+import { saveIntervalMs } from '../running-time.ts';
 import { type Found, matches, type Query } from '../query.ts';
 
 /** The log leaves this much of its disk, or a quarter of a small one, for its deletions and for embedded shards. */
@@ -52,8 +53,8 @@ const BRACE = 0x7b;
 const LAST_GROUP = 2 ** 48 - 1;
 const MAP_BYTES = 1024 * 1024 * 1024;
 const DAY_MS = 86_400_000;
-/** An idle log stores its running time this often. A restart forgets the rest, which only delays deletions. */
-const SAVE_RUNNING_TIME_MS = 600_000;
+/** How often an idle log stores its running time. */
+const SAVE_EVERY_MS = { min: 1_000, max: 600_000 };
 /** Estimated size of the keys and records that accompany a slot's events. */
 const OVERHEAD_BYTES = 64;
 
@@ -68,7 +69,7 @@ interface State extends Bookmark {
   readonly bytes: number;
   /** The running time. Versions up to 0.9.0 don't advance it, but preserve it. */
   readonly ranMs?: number;
-  /** The groups of those versions count as written at the last upgrade. */
+  /** The last group of those versions, which counts as written at the last upgrade. */
   readonly upgrade?: { readonly lastGroup: number; readonly ranMs: number };
 }
 
@@ -111,16 +112,19 @@ export class AuditLog {
   /** While embedded shards are short of space: their folder, and the size at which the log pauses for them. */
   private shortage: { readonly folder: string; bytesMax?: number } | undefined;
   private ranMs: number;
+  private readonly ranMsAtOpen: number;
   /** When `ranMs` was last advanced, on the monotonic clock. */
   private countedAt = Infinity;
+  /** The wall clock at that moment. */
+  private wallMs = 0;
 
   private constructor(folder: string, db: RootDatabase<Buffer, Buffer>, state: State, retention: Retention) {
     this.folder = folder;
     this.db = db;
     this.retention = retention;
-    this.ranMs = state.ranMs ?? 0;
-    const last = db.getBinary(groupKey(state.group));
-    const isOlder = last !== undefined && (JSON.parse(last.toString()) as Group).ranMs === undefined;
+    this.ranMs = this.ranMsAtOpen = state.ranMs ?? 0;
+    const last = this.readGroup(state.group);
+    const isOlder = last !== undefined && last.ranMs === undefined;
     const isUpgrade = isOlder && state.upgrade?.lastGroup !== state.group;
     this.state = isUpgrade ? { ...state, upgrade: { lastGroup: state.group, ranMs: this.ranMs } } : state;
   }
@@ -210,29 +214,33 @@ export class AuditLog {
    *
    * @param progress must cover exactly the events that were appended so far
    * @param now on the monotonic clock
-   * @param wallMs only labels the group
+   * @param wallMs labels the group, and never brings a deletion forward
    */
   write(progress: Progress, now: number, wallMs = Date.now()): Promise<void> {
     this.ranMs += Math.max(0, now - this.countedAt);
     this.countedAt = now;
+    this.wallMs = wallMs;
     if (progress.heads.size > 0) this.unwritten.push({ ...progress, ...this.pending.take(now) });
     const write = async (): Promise<void> => {
       for (; this.unwritten.length > 0; this.unwritten.shift())
         await this.writeGroup(this.unwritten[0], wallMs);
-      await this.saveRunningTime();
+      await this.saveAndExpire(saveIntervalMs(this.ranMs - this.ranMsAtOpen, SAVE_EVERY_MS));
     };
     this.writing = this.writing.then(write, write);
     return this.writing;
   }
 
-  private async saveRunningTime(): Promise<void> {
-    const isDue = this.ranMs - (this.state.ranMs ?? 0) >= SAVE_RUNNING_TIME_MS;
+  /** Stores the running time if `unsavedMsMax` of it is unsaved, and deletes what has become too old without a write. */
+  private async saveAndExpire(unsavedMsMax: number): Promise<void> {
+    const isDue = this.ranMs - (this.state.ranMs ?? 0) >= unsavedMsMax || this.oldestIfDue(0) !== undefined;
     if (!isDue || this.state.group === 0 || !(await this.makeRoom(0, 1))) return;
+    const deleted: Deletion[] = [];
     this.state = await this.commit(() => {
-      const next = { ...this.state, ranMs: this.ranMs };
+      const next = { ...this.state, ranMs: this.ranMs, bytes: this.deleteOld(this.state.bytes, deleted) };
       void this.db.put(key('s'), Buffer.from(JSON.stringify(next)));
       return next;
     });
+    for (const deletion of deleted) this.onDeleted(deletion);
   }
 
   private async writeGroup(
@@ -329,13 +337,30 @@ export class AuditLog {
   private oldestIfDue(total: number): OldGroup | undefined {
     const [oldest] = this.db.getRange({ start: key('g'), end: key('h'), limit: 1 });
     if (oldest === undefined) return undefined;
-    const { at, ranMs, bytes, slots, principals } = JSON.parse(oldest.value.toString()) as Group;
-    const isTooOld = this.ranMs - (ranMs ?? this.state.upgrade?.ranMs ?? 0) > this.retention.days * DAY_MS;
+    const group = JSON.parse(oldest.value.toString()) as Group;
+    const { at, bytes, slots, principals } = group;
+    const isTooOld = this.ageMsOf(group) > this.retention.days * DAY_MS;
     if (total <= this.retention.bytesMax && !isTooOld) return undefined;
     const number = oldest.key.readUIntBE(1, GROUP_BYTES);
     const indexes = principals.map((principal) => principalKey(principal, number));
     const keys = [...indexes, ...slots.map((slot) => slotKey(slot, number)), groupKey(number)];
     return { keys, bytes, limit: isTooOld ? 'audit-days' : 'audit-mib', writtenMs: at };
+  }
+
+  /**
+   * A group of a version up to 0.9.0 keeps the age that it had when that version last wrote. That version deleted by
+   * the same two times, so no clock of a later run can make the group leave earlier.
+   */
+  private ageMsOf({ at, ranMs }: Group): number {
+    if (ranMs !== undefined) return this.ranMs - ranMs;
+    const { lastGroup = 0, ranMs: upgradeMs = 0 } = this.state.upgrade ?? {};
+    const lastWrittenMs = Math.min(this.readGroup(lastGroup)?.at ?? at, this.wallMs);
+    return this.ranMs - upgradeMs + Math.max(0, lastWrittenMs - at);
+  }
+
+  private readGroup(number: number): Group | undefined {
+    const value = this.db.getBinary(groupKey(number));
+    return value && (JSON.parse(value.toString()) as Group);
   }
 
   private space(): { room: number; reserve: number; bytesInUse: number } {
@@ -405,7 +430,13 @@ export class AuditLog {
   }
 
   async close(): Promise<void> {
-    await this.db.close();
+    // `write` has reported its own failure.
+    await this.writing.catch(() => undefined);
+    try {
+      if (this.ranMs > (this.state.ranMs ?? 0)) await this.saveAndExpire(0);
+    } finally {
+      await this.db.close();
+    }
   }
 }
 

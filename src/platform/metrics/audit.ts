@@ -8,6 +8,8 @@ export interface AuditStage {
   readonly stuckMs: number;
   /** The age of the oldest event that may be undelivered. Only the stages that read the trail have it. */
   readonly lagMs?: number;
+  /** How far its oldest data is beyond its retention, by the wall clock. Only stages that keep events have it. */
+  readonly overdueMs?: number;
   /** Only the stage that publishes events has it. */
   readonly published?: number;
   /** Only the stage that trims the shards has them. */
@@ -47,6 +49,15 @@ export function addAuditMetrics(registry: Registry, stages: () => readonly Audit
       for (const { stage, lagMs } of stages()) if (lagMs !== undefined) this.set({ stage }, lagMs / 1_000);
     },
   });
+  const overdue = new Gauge({
+    ...common,
+    name: 'holdfast_audit_overdue_seconds',
+    help: 'How much longer than configured a stage has kept its oldest events, by the wall clock.',
+    collect() {
+      for (const { stage, overdueMs } of stages())
+        if (overdueMs !== undefined) this.set({ stage }, overdueMs / 1_000);
+    },
+  });
   const sent = new Counter({
     name: 'holdfast_audit_published_total',
     help: 'Audit events that this process has published to Kafka.',
@@ -56,7 +67,7 @@ export function addAuditMetrics(registry: Registry, stages: () => readonly Audit
       for (const { published = 0 } of stages()) this.inc(published);
     },
   });
-  void [stuck, errors, lag, sent];
+  void [stuck, errors, lag, overdue, sent];
   addBacklogMetrics(registry, () => stages().flatMap(({ backlogs = [] }) => backlogs));
 }
 

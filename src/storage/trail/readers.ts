@@ -25,7 +25,10 @@ export interface Bookmark {
 export interface ReaderRecord extends Position {
   /** When the record was written, in ms since the epoch. */
   readonly at: number;
-  /** For how long other processes have seen no write of the reader (audit/reader-silence.ts). */
+  /**
+   * For how long other processes have seen no write of the reader (audit/reader-silence.ts). Readers up to version
+   * 0.10.0 leave it out instead of writing 0.
+   */
   readonly silentMs?: number;
 }
 
@@ -86,6 +89,6 @@ function decodeReader(value: Uint8Array): ReaderRecord {
 
 /** @throws ShardError */
 export async function writeReader(store: ShardStore, id: string, record: ReaderRecord): Promise<void> {
-  const value = Buffer.from(JSON.stringify(record));
+  const value = Buffer.from(JSON.stringify({ silentMs: 0, ...record }));
   await store.txn({ compares: [], changes: [{ put: trailReaderKey(id), value, unwatched: true }] });
 }

@@ -18,6 +18,7 @@ import {
 } from '../../../src/audit/archive/postgres/queries.ts';
 import { Retention } from '../../../src/audit/archive/postgres/retention.ts';
 import { storedUntil, storeProgress } from '../../../src/audit/archive/progress.ts';
+import { runSink } from '../../../src/audit/archive/sink.ts';
 import { systemClock } from '../../../src/platform/clock.ts';
 import { restoreDay } from '../../../src/audit/archive/s3/restore.ts';
 import { SinkHealth, type SinkRun } from '../../../src/audit/archive/retries.ts';
@@ -437,6 +438,51 @@ describe.skipIf(postgresMissing)('the archive', () => {
         }
       });
       await fc.assert(check, { numRuns: 5, endOnFailure: true });
+    });
+
+    it('counts short runs, and shows a day that only waits for more running time', async () => {
+      await startSink().store(eventAt(0, 1));
+      await startSink().store(eventAt(40, 2));
+      logged = [];
+      for (let day = 1; day <= 8; day++) {
+        expect(await numbersIn(database)).toEqual([2, 1]);
+        const sink = startSink();
+        await advanceDatabase(2);
+        sink.time.ranMs += DAY_MS;
+        await sink.archive();
+        expect(run.health.overdueDays).toBe(day < 8 ? 1 : 0);
+      }
+      expect(await numbersIn(database)).toEqual([1]);
+      expect(new Set(logged)).toEqual(
+        new Set([expect.stringContaining('until sinks have run'), 'dropped a day']),
+      );
+    });
+
+    it('stores the running time of a sink while it runs, and when it stops', async () => {
+      await startSink().store(eventAt(0, 1));
+      const admin = await connect(url);
+      const leftMs = async (): Promise<number> =>
+        (await admin.query('SELECT left_ms::float8 FROM holdfast_audit.kept WHERE day = $1', [dayOf(NOW)]))
+          .rows[0].left_ms;
+      const counts = vi.spyOn(Retention.prototype, 'countDown');
+      opened.push(async () => counts.mockRestore());
+      // No pass over the old days, which would count too.
+      const passes = vi.spyOn(OldDays.prototype, 'archive').mockResolvedValue(true);
+      opened.push(async () => passes.mockRestore());
+      const [port] = await freePorts(1);
+      const kafka = { brokers: [`127.0.0.1:${port}`], ca: undefined, login: undefined };
+      const stop = new AbortController();
+      const full = await leftMs();
+      const running = runSink(
+        { kafka, postgres: url, s3: undefined, metrics: undefined },
+        () => {},
+        stop.signal,
+      );
+      await until(async () => (await leftMs()) < full, WAIT);
+      counts.mockClear();
+      stop.abort();
+      await running;
+      expect(counts).toHaveBeenCalledOnce();
     });
 
     it('cannot tell who held a lock whose later events have left for S3, until they are restored', async () => {

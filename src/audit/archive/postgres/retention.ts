@@ -38,7 +38,8 @@ const COUNT_DOWN = `
   UPDATE ${SCHEMA}.kept SET counted_at = now(),
     left_ms = greatest(0, left_ms - least($1, greatest(0, 1000 * extract(epoch FROM now() - counted_at))))`;
 
-const DUE = `SELECT day::text FROM ${SCHEMA}.kept WHERE day = ANY ($1::date[]) AND left_ms = 0 AND ${WALL_LEFT_MS} <= 0`;
+const OVERDUE = `
+  SELECT day::text, left_ms::float8 AS "leftMs" FROM ${SCHEMA}.kept WHERE day = ANY ($1::date[]) AND ${WALL_LEFT_MS} <= 0`;
 
 export class Retention {
   private readonly database: Database;
@@ -46,13 +47,14 @@ export class Retention {
   private readonly clock: Clock;
   /** By day, on the monotonic clock. */
   private readonly raisedAt = new Map<string, number>();
-  private countedAt = Infinity;
+  private countedAt: number;
 
   /** @param hasArchive whether S3 gets the days that leave. Events that arrive too old then need not wait */
   constructor(database: Database, hasArchive: boolean, clock: Clock = systemClock) {
     this.database = database;
     this.hasArchive = hasArchive;
     this.clock = clock;
+    this.countedAt = clock.now();
   }
 
   /** Call before storing events of these days. */
@@ -66,17 +68,21 @@ export class Retention {
     for (const day of raised) this.raisedAt.set(day, now);
   }
 
-  /** Advances the countdowns, and returns those of the days that may leave. */
-  async findDue(days: readonly string[]): Promise<Set<string>> {
-    const now = this.clock.now();
-    const ranMs = Math.max(0, Math.floor(now - this.countedAt));
-    this.countedAt = now;
+  /** Lowers the countdowns by the time that this sink has run since it started, or since the last call. */
+  async countDown(): Promise<void> {
+    const ranMs = Math.floor(this.clock.now() - this.countedAt);
+    this.countedAt += ranMs;
+    await this.change((client) => client.query(COUNT_DOWN, [ranMs]));
+  }
+
+  /** Returns those of the days that are too old by the wall clocks, with their countdowns. At 0 a day may leave. */
+  async findOverdue(days: readonly string[]): Promise<Map<string, number>> {
+    await this.countDown();
     const { rows } = await this.change(async (client) => {
-      await client.query(COUNT_DOWN, [ranMs]);
       await client.query(BEGIN_COUNTDOWNS, [days, this.wallTime()]);
-      return client.query<{ day: string }>(DUE, [days, this.wallTime()]);
+      return client.query<{ day: string; leftMs: number }>(OVERDUE, [days, this.wallTime()]);
     });
-    return new Set(rows.map(({ day }) => day));
+    return new Map(rows.map(({ day, leftMs }) => [day, leftMs]));
   }
 
   /** Call in the transaction that drops the day. Returns false if events have raised its countdown meanwhile. */

@@ -14,6 +14,7 @@ import { gzip } from 'node:zlib';
 import type { ClientBase, DatabaseError } from 'pg';
 import * as z from 'zod';
 import { LIMITS } from '../../../platform/limits.ts';
+import { OVERDUE_WARN_MS } from '../../running-time.ts';
 import { withArchiverLease } from '../postgres/archiver-lease.ts';
 import type { Database } from '../postgres/database.ts';
 import { Retention } from '../postgres/retention.ts';
@@ -66,6 +67,8 @@ export class OldDays {
   private readonly retention: Retention;
   /** For tables that are exported but not yet dropped: the number of exported events, by oid. */
   private readonly exported = new Map<number, number>();
+  /** The days whose wait for their countdown has been logged. */
+  private readonly reported = new Set<string>();
   private isBlocked = false;
 
   /** @param objects if undefined, old days are dropped without a copy */
@@ -83,26 +86,31 @@ export class OldDays {
 
   /** Archives the days that are too old. Returns false if some have to wait for a reader or for another sink. */
   async archive(): Promise<boolean> {
-    const { database, run } = this;
-    const tables = await this.oldTables();
-    run.health.overdueDays = tables.length;
-    if (tables.length === 0) return true;
-    await withArchiverLease(database, async () => {
+    if ((await this.dueTables()).length === 0) return true;
+    const isDone = await withArchiverLease(this.database, async () => {
       // Another sink may have just archived some of the tables.
-      const left = await this.oldTables();
-      run.health.overdueDays = left.length;
-      for (const table of left) {
-        if (!(await this.archiveTable(table))) return;
-        run.health.overdueDays--;
+      for (const table of await this.dueTables()) {
+        if (!(await this.archiveTable(table))) return false;
+        this.run.health.overdueDays--;
       }
+      return true;
     });
-    return run.health.overdueDays === 0;
+    return isDone === true;
   }
 
-  private async oldTables(): Promise<OldTable[]> {
+  /** Returns the tables that may leave now. Days that only wait for their countdown count as overdue too. */
+  private async dueTables(): Promise<OldTable[]> {
+    const { run, reported } = this;
     const tables = await this.database.transaction(unrestoredTables);
-    const due = await this.retention.findDue(tables.map(({ day }) => day));
-    return tables.filter(({ day }) => due.has(day));
+    const overdue = await this.retention.findOverdue(tables.map(({ day }) => day));
+    run.health.overdueDays = tables.filter(({ day }) => overdue.has(day)).length;
+    for (const day of reported) if (!overdue.has(day)) reported.delete(day);
+    for (const [day, leftMs] of overdue) {
+      if (leftMs < OVERDUE_WARN_MS || reported.has(day)) continue;
+      reported.add(day);
+      run.report('warn', 'an old day stays until sinks have run for long enough', { day, leftMs });
+    }
+    return tables.filter(({ day }) => overdue.get(day) === 0);
   }
 
   private async archiveTable(table: OldTable): Promise<boolean> {
