@@ -146,10 +146,10 @@ describe.skipIf(javaMissing).concurrent('Java', () => {
     expect(report).toContain(`holdfast-client-${/<version>(.*)</.exec(guide)![1]}.jar`);
     expect((await run(folder.path, [...java, 'Guide'])).trim().split('\n')).toEqual([
       expect.stringMatching(/^saving with fencing token \d{16}$/),
+      'written',
       'continuing export',
       'elected again',
       '2 machines',
-      'written',
       'a later holder has written',
       'sending invoices',
     ]);

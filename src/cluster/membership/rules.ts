@@ -1,6 +1,6 @@
 /**
- * The rules of membership, as functions of the evidence. The table in docs/internals/failure-detection.md
- * has a row for each. No lock's safety depends on them.
+ * The rules of membership, as functions of the evidence. docs/internals/failure-detection.md
+ * explains each. No lock's safety depends on them.
  */
 import { LIMITS } from '../../platform/limits.ts';
 import type { EvictionCause } from '../../platform/metrics/counters.ts';
