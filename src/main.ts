@@ -24,7 +24,7 @@ import type { Settings } from './platform/config/settings.ts';
 import { CODES } from './platform/errors.ts';
 import { checkRegion } from './platform/config/places.ts';
 import { ownOrigins } from './platform/config/urls/address.ts';
-import { defaultShards, readShardsFile, type ShardsFile } from './platform/config/shards.ts';
+import { readShardsFile, type ShardsFile } from './platform/config/shards.ts';
 import { Authenticator } from './api/identity/auth.ts';
 import { Balancer } from './api/balance/balancer.ts';
 import type { RouteLayout } from './api/transports/sockets/routes-event.ts';
@@ -63,6 +63,7 @@ import { GatewayDirectory } from './cluster/gateway/directory.ts';
 import { Gateway } from './cluster/gateway/gateway.ts';
 import { checkRole } from './cluster/gateway/joining.ts';
 import { KeyedTokens } from './protocol/keyed-token.ts';
+import { defaultShardsIn } from './storage/default-shards.ts';
 import { engineOf, isSharedShard } from './storage/engines.ts';
 import { DataFolderLock, sizeThreadPool } from './storage/local-shards.ts';
 import type { KeeperThread } from './storage/keeper/keeper.ts';
@@ -170,7 +171,9 @@ export async function serve(settings: Settings, log: Log, failed: (error: Error)
 /** Reads and checks the configuration, locks the data folder and creates the worker threads. */
 function prepare(settings: Settings, log: Log, failed: (error: Error) => void): Prepared {
   const shardsFile =
-    settings.shards === undefined ? defaultShards() : readShardsFile(settings.shards, settings.region);
+    settings.shards === undefined
+      ? defaultShardsIn(settings.data)
+      : readShardsFile(settings.shards, settings.region);
   checkRegion(settings.region, shardsFile.places);
   checkRole(settings.role, shardsFile.shards);
   const secrets = new ServerSecrets(settings, log);

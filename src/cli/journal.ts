@@ -9,7 +9,7 @@
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { defaultShards, readShardsFile, type ShardSettings } from '../platform/config/shards.ts';
+import { readShardsFile, type ShardSettings } from '../platform/config/shards.ts';
 import { JournalError } from '../lock/journal/codec.ts';
 import {
   describeCheckpoint,
@@ -18,6 +18,7 @@ import {
   type CheckpointDescription,
   type EffectDescription,
 } from '../lock/journal/dump.ts';
+import { defaultShardsIn } from '../storage/default-shards.ts';
 import { FolderLockError, lockFolder } from '../storage/embedded/folder-lock.ts';
 import { isSharedShard } from '../storage/engines.ts';
 import { openStore } from '../storage/open.ts';
@@ -83,7 +84,7 @@ export async function dumpJournal(options: DumpOptions, write: Write): Promise<n
 }
 
 function chosenShards({ shards: file, data, shard: name }: DumpOptions): readonly ShardSettings[] {
-  const { shards } = file === undefined ? defaultShards() : readShardsFile(file);
+  const { shards } = file === undefined ? defaultShardsIn(data) : readShardsFile(file);
   const chosen = name === undefined ? shards : shards.filter((shard) => shard.name === name);
   if (chosen.length === 0) {
     const names = shards.map((shard) => shard.name).join(', ');

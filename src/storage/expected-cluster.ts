@@ -3,7 +3,7 @@
  * this looks for evidence of an earlier cluster elsewhere: in the settings, in the data and audit folders,
  * and in what a running process has written to the empty shards.
  */
-import { existsSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import * as z from 'zod';
@@ -94,6 +94,23 @@ export async function recordCluster(
 ): Promise<void> {
   await replaceFile(fileOf(data, id), JSON.stringify(usedShards.parse(shards)));
   for (const other of await replacedBy(id, shards, data)) await rm(fileOf(data, other.id), { force: true });
+}
+
+/**
+ * Whether the data folder records that a process has served this local shard. It is synchronous, because a start
+ * needs the result before it may use libuv's thread pool (`sizeThreadPool`).
+ */
+export function hasUsedLocalShard(data: string, name: string): boolean {
+  const { folder } = new PositionFiles(data);
+  try {
+    return readdirSync(folder)
+      .filter((file) => file.startsWith(FILE_PREFIX) && file.endsWith('.json'))
+      .flatMap((file) => usedShards.parse(JSON.parse(readFileSync(join(folder, file), 'utf8'))))
+      .some((shard) => shard.name === name && shard.engine === 'embedded');
+  } catch {
+    // Without a readable record, the cluster record in the other shards still reveals a missing one.
+    return false;
+  }
 }
 
 function mismatch(problem: string, evidence: readonly Evidence[]): ClusterMismatch {

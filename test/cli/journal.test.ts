@@ -6,6 +6,7 @@ import { startHoldfast, type HoldfastServer } from '../../harness/servers/holdfa
 import { holdfast } from './command.ts';
 import { useFolder } from '../folder.ts';
 import { usePatientDisk } from '../storage/patient-disk.ts';
+import { prepareTwoShards } from '../two-shards.ts';
 
 usePatientDisk();
 
@@ -29,6 +30,7 @@ describe('holdfast journal dump', () => {
   const secrets: string[] = [];
 
   beforeAll(async () => {
+    prepareTwoShards(join(folder, 'data'));
     server = await startHoldfast({ folder });
     for (let i = 0; i < 20; i++) {
       const response = await call('POST', `order-${i}`, { ttlMs: 60_000, owner: 'tester' });

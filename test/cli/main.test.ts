@@ -24,7 +24,7 @@ describe('holdfast', () => {
     [64, ['up', '--shards', 'two'], /'two' is invalid. allowed: an integer/],
     [64, ['up', '--processes', '0'], /'0' is invalid. allowed: an integer 1–9/],
     [64, ['journal', 'dump', '--slot', '65536'], /'65536' is invalid. allowed: an integer 0–65535/],
-    [64, ['journal', 'dump', '--shard', 'x9'], /^holdfast: --shard is "x9"; allowed: s0, s1\n$/],
+    [64, ['journal', 'dump', '--shard', 'x9'], /^holdfast: --shard is "x9"; allowed: s0\n$/],
     [66, ['journal', 'dump', '--data', 'nowhere'], /^holdfast: nowhere\/s0: shard s0 has no data\n$/],
     [78, ['journal', 'dump', '--shards', 'nowhere.yaml'], /^holdfast: .*nowhere\.yaml.*\n$/],
     [78, ['serve', '--port', '99999'], /^holdfast: --port is "99999"; allowed: an integer 0–65535\n$/],

@@ -6,14 +6,10 @@ import { readCertificate } from '../../platform/config/certificate.ts';
 import { checkRegion } from '../../platform/config/places.ts';
 import { hasByteOrderMark } from '../../platform/config/secret.ts';
 import type { Settings } from '../../platform/config/settings.ts';
-import {
-  defaultShards,
-  readShardsFile,
-  type ShardSettings,
-  type ShardsFile,
-} from '../../platform/config/shards.ts';
+import { readShardsFile, type ShardSettings, type ShardsFile } from '../../platform/config/shards.ts';
 import { Check, type Finding } from '../../platform/finding.ts';
 import { validityOf } from '../../platform/secrets/validity.ts';
+import { defaultShardsIn } from '../../storage/default-shards.ts';
 import { isSharedShard } from '../../storage/engines.ts';
 import { maintenanceOf } from '../../storage/maintenance-engines.ts';
 import { checkLimits } from './limits.ts';
@@ -67,12 +63,12 @@ export async function checkFiles({ settings, isServer }: Setup, now: number): Pr
 }
 
 function checkShardsFile(
-  { shards: path, region, role }: Settings,
+  { shards: path, data, region, role }: Settings,
   findings: Finding[],
 ): ShardsFile | undefined {
   const check = new Check('files.shards', path);
   try {
-    const file = path === undefined ? defaultShards() : readShardsFile(path, region);
+    const file = path === undefined ? defaultShardsIn(data) : readShardsFile(path, region);
     checkRegion(region, file.places);
     checkRole(role, file.shards);
     findings.push(check.ok(file.shards.map(({ name, engine }) => `${name} (${engine})`).join(', ')));

@@ -1,6 +1,7 @@
 /** Finds the shards that a maintenance command works on, from the same sources as `holdfast serve`. */
 import { environmentName, readSettings } from '../../platform/config/settings.ts';
-import { defaultShards, readShardsFile, type ShardSettings } from '../../platform/config/shards.ts';
+import { readShardsFile, type ShardSettings } from '../../platform/config/shards.ts';
+import { defaultShardsIn } from '../../storage/default-shards.ts';
 import { type Membership, newestPlan } from '../../storage/slots/membership.ts';
 import { CommandError, Exit } from '../exit.ts';
 
@@ -33,7 +34,8 @@ export function readTargets(flags: MaintenanceFlags): Targets {
     );
   }
   const settings = readSettings(given, process.env, ['shards', 'data', 'cluster-id']);
-  const file = settings.shards === undefined ? defaultShards() : readShardsFile(settings.shards);
+  const file =
+    settings.shards === undefined ? defaultShardsIn(settings.data) : readShardsFile(settings.shards);
   return { shards: file.shards, data: settings.data, clusterId: settings.clusterId };
 }
 

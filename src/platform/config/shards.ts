@@ -339,15 +339,13 @@ class ShardReader {
   }
 }
 
-/**
- * Returns the shards of a process without a shards file: two embedded ones in
- * its data folder.
- *
- * A single worker is slightly faster on one shard (P50 at 67,000 ops/s: 0.55 ms on one, 0.79 ms on two). But
- * the number is fixed for the life of the cluster, and the folder may move to a larger machine. LMDB allows
- * one writer at a time, so with a single shard all workers there would wait for each other.
- */
-export function defaultShards(): ShardsFile {
-  const shard = (name: string): ShardSettings => ({ name, engine: 'embedded', endpoints: [], weight: 1 });
-  return { slots: LIMITS.slots, shards: [shard('s0'), shard('s1')] };
+/** Returns embedded shards named `s0`, `s1` and so on. storage/default-shards.ts decides how many. */
+export function defaultShards(count = 1): ShardsFile {
+  const shard = (i: number): ShardSettings => ({
+    name: `s${i}`,
+    engine: 'embedded',
+    endpoints: [],
+    weight: 1,
+  });
+  return { slots: LIMITS.slots, shards: Array.from({ length: count }, (_, i) => shard(i)) };
 }

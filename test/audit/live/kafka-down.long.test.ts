@@ -7,12 +7,14 @@ import { holdfast } from '../../cli/command.ts';
 import { HttpClient } from '../../e2e/http.ts';
 import { until } from '../../../harness/patience.ts';
 import { startHoldfast, temporaryFolder } from '../../../harness/servers/holdfast.ts';
+import { prepareTwoShards } from '../../two-shards.ts';
 
 it('shows its lag, and keeps a shard with unpublished events unless the operator accepts the gap', async ({
   onTestFinished,
 }) => {
   const folder = await temporaryFolder();
   const [port] = await freePorts(1);
+  prepareTwoShards(join(folder.path, 'data'));
   const server = await startHoldfast({ folder: folder.path, args: ['--kafka', `127.0.0.1:${port}`] });
   onTestFinished(() => server.kill().then(() => folder.remove()));
   const apply = async (weights: number[], ...flags: string[]): ReturnType<typeof holdfast> => {

@@ -12,5 +12,12 @@ export interface IntendedFailure {
 }
 
 export const INTENDED_FAILURES: Readonly<Record<string, readonly IntendedFailure[]>> = {
-  d107e604: [],
+  d107e604: [
+    {
+      file: 'test/cli/main.test.ts',
+      test: 'x9',
+      corrects: 'a wrong result',
+      reason: 'The message listed s1 as a shard of a data folder that has none.',
+    },
+  ],
 };

@@ -5,7 +5,7 @@
  *   npm run test:previous-release [-- [PART_OF_A_PATH...] [--vitest-flag=value...]]
  */
 import { execFileSync, spawnSync } from 'node:child_process';
-import { cpSync, existsSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
+import { cpSync, existsSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ROOT, temporaryFolder } from '../../../harness/servers/holdfast.ts';
 import { LATEST_RELEASE } from '../../../harness/servers/release.ts';
@@ -62,6 +62,16 @@ function checkOut(tree: string): void {
   for (const path of [...filesOf(ROOT, PRODUCT), 'dist', 'build/dist.sha256'])
     cpSync(join(ROOT, path), join(tree, path), { recursive: true });
   symlinkSync(join(ROOT, 'node_modules'), join(tree, 'node_modules'));
+  if (LATEST_RELEASE === 'd107e604') keepTwoShards(tree);
+}
+
+/** The tests of 0.10.0 expect its two embedded shards, so its harness must prepare data folders like its own. */
+function keepTwoShards(tree: string): void {
+  const path = join(tree, 'harness/servers/holdfast.ts');
+  const anchor = '  if (options.etcd !== undefined) {';
+  const addition = `  if (options.etcd === undefined && !existsSync(join(options.folder, 'data/s0')))
+    (await import('node:fs')).mkdirSync(join(options.folder, 'data/s1'), { recursive: true });\n`;
+  writeFileSync(path, readFileSync(path, 'utf8').replace(anchor, addition + anchor));
 }
 
 function announceFailures(tree: string): void {

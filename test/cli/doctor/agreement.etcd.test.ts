@@ -29,6 +29,7 @@ import { HoldfastServer, ROOT, startHoldfast, temporaryFolder } from '../../../h
 import { serverRuntime } from '../../../harness/servers/runtime.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
 import { doctor, matching } from './report.ts';
+import { prepareTwoShards } from '../../two-shards.ts';
 
 const { node, front } = await serverRuntime();
 /** Node itself just starts with it. After version 20, the 512 MiB that V8 reserves for code count as data. */
@@ -297,6 +298,7 @@ describe.skipIf(etcdMissing)('doctor and serve', () => {
       etcd: [[urlOf(SERVED)]],
       args: ['--cluster-key', at('key')],
     });
+    prepareTwoShards(at('stopped'));
     const stopped = await startHoldfast({ folder: folder.path, args: ['--data', 'stopped'] });
     await Promise.all(
       Array.from({ length: 40 }, (_, i) =>

@@ -7,6 +7,7 @@ import { holdfast, type Ran } from '../command.ts';
 import { acquireAll, expectRestored, statusesOf, underLoad, verifiedFiles } from './locks.ts';
 import { until } from '../../../harness/patience.ts';
 import { useFolder } from '../../folder.ts';
+import { prepareTwoShards } from '../../two-shards.ts';
 
 const folder = useFolder();
 let server: HoldfastServer;
@@ -16,6 +17,7 @@ const shards = (words: string, env = {}): Promise<Ran> =>
   holdfast(['shards', ...words.split(' ')], folder, env);
 
 beforeAll(async () => {
+  prepareTwoShards(at('data'));
   server = await startHoldfast(options());
 });
 afterAll(() => server.kill());

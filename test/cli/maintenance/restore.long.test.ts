@@ -19,6 +19,7 @@ import { holdfast, type Ran } from '../command.ts';
 import { acquireAll, expectRestored, type Result } from './locks.ts';
 import { until } from '../../../harness/patience.ts';
 import { useFolder } from '../../folder.ts';
+import { prepareTwoShards } from '../../two-shards.ts';
 
 /** Only root can give files away. */
 const OWNER = process.geteuid!() || 65_534;
@@ -43,6 +44,7 @@ function clockAt(date: string): object {
 beforeAll(async () => {
   mkdirSync(at('data'));
   chownSync(at('data'), OWNER, process.getegid!());
+  prepareTwoShards(at('data'));
   server = await startHoldfast(options());
   await acquireAll(server, 'kept');
   expect(await run('shards backup saved')).toMatchObject({ code: 0 });

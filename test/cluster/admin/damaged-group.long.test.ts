@@ -8,10 +8,12 @@ import { holdfast } from '../../cli/command.ts';
 import { doctor } from '../../cli/doctor/report.ts';
 import { acquireAll } from '../../cli/maintenance/locks.ts';
 import { startHoldfast, temporaryFolder } from '../../../harness/servers/holdfast.ts';
+import { prepareTwoShards } from '../../two-shards.ts';
 
 it('doctor and restore warn of a damaged group checkpoint', async () => {
   const { path, remove } = await temporaryFolder();
   onTestFinished(remove);
+  prepareTwoShards(join(path, 'data'));
   const server = await startHoldfast({ folder: path, args: ['--workers', '1'] });
   onTestFinished(() => server.kill());
   const run = (words: string) => holdfast(words.split(' '), path, { HOLDFAST_URL: server.url });

@@ -97,7 +97,7 @@ export const listAndBatch: Suite = (stage) => {
       expect(results[9]).toMatchObject({ code: 'not_held' });
     });
 
-    test('of 1,000 ops over both shards takes 1,000 locks', async () => {
+    test('of 1,000 ops over all shards takes 1,000 locks', async () => {
       const { http } = stage;
       const ops = Array.from({ length: 1_000 }, (_, i) => ({ op: 'acquire', name: `many/${i}` }));
       const { status, body } = await http.batch(ops);

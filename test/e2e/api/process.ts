@@ -8,6 +8,8 @@ import type { Suite } from '../stores.ts';
 import { until } from '../../../harness/patience.ts';
 
 export const process: Suite = (stage) => {
+  const shards = stage.store === 'etcd' ? ['s0', 's1'] : ['s0'];
+
   test('reports that it is alive and ready, and what it serves', async () => {
     const { http, server } = stage;
     expect(server.output).toMatch(
@@ -17,7 +19,6 @@ export const process: Suite = (stage) => {
     expect((await http.call('GET', '/healthz')).status).toBe(200);
     const ready = await http.call('GET', '/readyz');
     expect(ready.status).toBe(200);
-    const shards = ['s0', 's1'];
     for (const shard of shards) expect(JSON.stringify(ready.body)).toContain(`"${shard}"`);
     const cluster = await http.call('GET', '/v1/cluster');
     expect(cluster.status).toBe(200);
@@ -56,7 +57,7 @@ export const process: Suite = (stage) => {
     }
     expect(body).toMatch(/^holdfast_ops_total\{[^}]*op="acquire"[^}]*\} [1-9]/m);
     expect(body).toMatch(/^holdfast_ops_total\{[^}]*code="lock_held"[^}]*\} [1-9]/m);
-    for (const shard of ['s0', 's1']) {
+    for (const shard of shards) {
       expect(body).toMatch(new RegExp(`^holdfast_shard_up\\{shard="${shard}"\\} 1$`, 'm'));
       expect(body).toMatch(new RegExp(`^holdfast_slots_owned\\{shard="${shard}"\\} [1-9]`, 'm'));
     }

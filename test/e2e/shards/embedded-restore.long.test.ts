@@ -14,7 +14,7 @@ import {
 
 const NAMES = Array.from({ length: 16 }, (_, i) => `job-${i}`);
 
-/** Acquires locks of both shards. Returns their fencing tokens, or undefined for a failure. */
+/** Acquires some locks. Returns their fencing tokens, or undefined for a failure. */
 async function acquireAll({ url }: HoldfastServer): Promise<(number | undefined)[]> {
   const body = JSON.stringify({ ops: NAMES.map((name) => ({ op: 'acquire', name, ttlMs: 60_000 })) });
   const response = await fetch(`${url}/v1/batch`, {
@@ -41,18 +41,16 @@ it('a damaged folder stops the start, and its restored backup grants higher fenc
   const before = await acquireAll(server);
   await server.kill();
 
-  await truncate(join(data, 's1', 'data.mdb'), 8_192);
+  await truncate(join(data, 's0', 'data.mdb'), 8_192);
   server = await spawnHoldfast(options);
   expect(await server.ended).toEqual({ code: 78, signal: null });
-  expect(server.output).toMatch(/^holdfast: \S+s1.data\.mdb is damaged: .*backup.*\n$/);
+  expect(server.output).toMatch(/^holdfast: \S+s0.data\.mdb is damaged: .*backup.*\n$/);
 
   await rm(data, { recursive: true });
   await cp(backup, data, { recursive: true });
   server = await startHoldfast(options);
-  for (const shard of ['s0', 's1']) {
-    const command = ['shards', 'restored', shard, '--unnoticed', '--accept-two-holders', '--url', server.url];
-    await promisify(execFile)(process.execPath, [join(ROOT, 'dist/cli/main.js'), ...command]);
-  }
+  const command = ['shards', 'restored', 's0', '--unnoticed', '--accept-two-holders', '--url', server.url];
+  await promisify(execFile)(process.execPath, [join(ROOT, 'dist/cli/main.js'), ...command]);
   await server.serving();
   const after = await acquireAll(server);
   for (const [i, token] of after.entries()) expect(token).toBeGreaterThan(before[i]!);

@@ -30,6 +30,7 @@ import {
   writeWeighted,
   writeWideSession,
 } from './locks.ts';
+import { prepareTwoShards } from '../../../two-shards.ts';
 
 /** The time that a process needs to write checkpoints of the slots that it took over. */
 const CHECKPOINTS_MS = 5_000;
@@ -86,6 +87,7 @@ async function make(release: string, place: Place): Promise<void> {
   const { folder, etcd } = place;
   const start = (): Promise<HoldfastServer> =>
     startHoldfast({ folder, program, args: ['--workers', '1'], ...(etcd && { etcd: [etcd.endpoints] }) });
+  if (etcd === undefined) prepareTwoShards(join(folder, 'data'));
   if (hasTokenFloor(release, place)) {
     await (await start()).kill();
     for (const step of ['backup saved', 'restore saved --longest-ttl 1s'])
