@@ -45,7 +45,8 @@ type Client struct {
 	lastOrder     time.Duration // of an acquire
 }
 
-// New returns a client for the service at url. It connects at its first call, and reconnects by itself.
+// New returns a client for the service at url, which may list several URLs, separated by commas. It
+// connects at its first call, and reconnects by itself.
 func New(url string, options ...Option) (*Client, error) {
 	s := &settings{timeout: defaultTimeout, log: logQueue{logger: slog.Default()}, continueAfter: continueAfter}
 	s.turns = map[string]*atomic.Uint32{}

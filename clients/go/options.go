@@ -175,10 +175,10 @@ func (s *settings) patience() time.Duration {
 }
 
 // WithURLs adds servers of the same service. The client uses one of the nearest, and fails over to
-// another.
+// another. Each string may list several URLs, separated by commas.
 func WithURLs(urls ...string) Option {
 	return func(s *settings) error {
-		for _, given := range urls {
+		for _, given := range splitLists(urls) {
 			socketURL, err := socketURLOf(given)
 			if err != nil {
 				return err
@@ -188,6 +188,23 @@ func WithURLs(urls ...string) Option {
 		}
 		return nil
 	}
+}
+
+var urlSeparator = regexp.MustCompile(`(?i)\s*,\s*((?:http|ws)s?://)`)
+
+// splitLists splits only at a comma before a scheme, and never beside a query or fragment, because a URL
+// may contain commas.
+func splitLists(lists []string) (urls []string) {
+	for _, list := range lists {
+		start := 0
+		if !strings.ContainsAny(list, "?#") {
+			for _, match := range urlSeparator.FindAllStringSubmatchIndex(list, -1) {
+				urls, start = append(urls, list[start:match[0]]), match[2]
+			}
+		}
+		urls = append(urls, list[start:])
+	}
+	return urls
 }
 
 var clusterIDPattern = regexp.MustCompile(`^[0-9a-f]{16}$`)

@@ -66,6 +66,19 @@ func TestURLs(t *testing.T) {
 	}
 }
 
+func TestACommaSeparatesURLsOnlyBeforeAScheme(t *testing.T) {
+	for given, want := range map[string]string{
+		"http://a:1,http://b:2":   "ws://a:1/v1/ws ws://b:2/v1/ws",
+		"http://a/x/ , WSS://b/x": "ws://a/x/v1/ws wss://b/x/v1/ws",
+		"http://a/x,y":            "ws://a/x,y/v1/ws",
+		"http://a/#x,http://b":    "ws://a/v1/ws",
+	} {
+		client, err := New(given)
+		is(t, err, nil)
+		equal(t, strings.Join(client.conn.urls, " "), want)
+	}
+}
+
 func TestPrintingShowsNoSecret(t *testing.T) {
 	client := newService(t).client(WithAPIKey("secret-key\n"))
 	group, err := client.AcquireAll(background, []string{"a"})

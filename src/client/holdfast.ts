@@ -50,8 +50,9 @@ import {
 export interface HoldfastOptions {
   /**
    * The address of the service: `http:`, `https:`, `ws:` or `wss:`. The schemes are interchangeable.
-   * Given several URLs, the client uses one of the nearest servers. It fails over when that server rejects
-   * it, can't serve it or is silent for 2 seconds, and returns to a near one within a minute.
+   * Given several URLs, in an array or separated by commas, the client uses one of the nearest servers. It
+   * fails over when that server rejects it, can't serve it or is silent for 2 seconds, and returns to a near
+   * one within a minute.
    */
   readonly url: string | URL | readonly (string | URL)[];
   /**
@@ -373,14 +374,20 @@ function isServerUrl(url: string): boolean {
   }
 }
 
+/** A URL may contain commas. So only a comma before a scheme separates, and none beside a query or fragment. */
+function splitList(url: string | URL): string[] {
+  if (typeof url !== 'string' || /[?#]/.test(url)) return [String(url)];
+  return url.split(/\s*,\s*(?=(?:http|ws)s?:\/\/)/i);
+}
+
 /** Validates the URLs, and strips a trailing slash or the WebSocket path. */
 export function urlsOf(given: HoldfastOptions['url']): string[] {
-  const urls = [given].flat().map(String);
+  const urls = [given].flat().flatMap(splitList);
   if (urls.length === 0) throw badRequest('url is empty');
   return urls.map((url) => {
     if (!isServerUrl(url)) {
       const shown = quote(url.replace(/^(\w+:\/\/)?.*@/s, '$1…@'));
-      throw badRequest(`url must be like http://127.0.0.1:7420, or an array of such URLs, not ${shown}`);
+      throw badRequest(`url must be like http://127.0.0.1:7420, or a list of such URLs, not ${shown}`);
     }
     const { origin, pathname, username, password, search } = new URL(url);
     if (username || password) {

@@ -1,6 +1,7 @@
 /** A caller's mistake either works or fails immediately with its cause, and secrets stay out of logs. */
 import { inspect } from 'node:util';
 import { afterEach, expect, test, vi } from 'vitest';
+import { urlsOf } from '../../src/client/holdfast.ts';
 import { Holdfast, type HoldfastOptions } from '../../src/client/index.ts';
 import { Machine } from './model-machine.ts';
 import { ModelServer } from './model-server.ts';
@@ -25,7 +26,8 @@ test.each<[unknown, RegExp]>([
   [undefined, /options of Holdfast must be an object/],
   [`http://me:${SECRET}@a`, /must be an object: \{ url \}/],
   [{}, /url must be like/],
-  [{ url: 'http://a,http://b' }, /or an array/],
+  [{ url: 'http://a,b' }, /or a list of such URLs/],
+  [{ url: `http://a/,http://me:${SECRET}@b` }, /credentials/],
   [{ url: `http://me:${SECRET}@a` }, /credentials/],
   [{ url: [url, new URL(`wss://${SECRET}@b`)] }, /credentials/],
   [{ url: `redis://me:${SECRET}@a` }, /url must be like/],
@@ -43,6 +45,17 @@ test.each<[unknown, RegExp]>([
   expect(create).toThrow(message);
   expect(create).not.toThrow(SECRET);
 });
+
+test.each<[HoldfastOptions['url'], string[]]>([
+  ['http://a:1,http://b:2', ['http://a:1', 'http://b:2']],
+  [
+    ['http://a/x/ , WSS://b/x', 'http://c'],
+    ['http://a/x', 'https://b/x', 'http://c'],
+  ],
+  ['http://a/x,y', ['http://a/x,y']],
+  ['http://a/#x,http://b', ['http://a']],
+  [new URL('http://a/x,http://b'), ['http://a/x,http://b']],
+])('a comma separates URLs only before a scheme: %s', (given, urls) => expect(urlsOf(given)).toEqual(urls));
 
 test.each<[string, unknown[], RegExp]>([
   ['acquire', ['a', { waitMs: '5000' }], /waitMs must be a number of milliseconds, not the string "5000"/],

@@ -74,9 +74,17 @@ def test_all_forms_of_a_url_name_the_websocket() -> None:
     ]
 
 
+def test_a_comma_separates_urls_only_before_a_scheme() -> None:
+    assert urls_of("http://a:1,http://b:2") == ["ws://a:1/v1/ws", "ws://b:2/v1/ws"]
+    assert urls_of(["http://a/x/ , WSS://b/x"]) == ["ws://a/x/v1/ws", "wss://b/x/v1/ws"]
+    assert urls_of("http://a/x,y") == ["ws://a/x,y/v1/ws"]
+    assert urls_of("http://a/#x,http://b") == ["ws://a/v1/ws"]
+
+
 @pytest.mark.parametrize(
     "url",
     [
+        "http://a/,http://me:secret@b",
         "http://me:secret@a",
         "me:secret@a",
         "http://me:secret/@a",

@@ -14,6 +14,12 @@ export interface IntendedFailure {
 export const INTENDED_FAILURES: Readonly<Record<string, readonly IntendedFailure[]>> = {
   d107e604: [
     {
+      file: 'test/client/mistakes.test.ts',
+      test: "the constructor names the mistake in { url: 'http://a,http://b' }",
+      corrects: 'a rejection',
+      reason: 'One string may list several URLs, as HOLDFAST_URL does.',
+    },
+    {
       file: 'test/cli/main.test.ts',
       test: 'x9',
       corrects: 'a wrong result',

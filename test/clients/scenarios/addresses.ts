@@ -256,3 +256,12 @@ scenario('clients spread among equally near addresses, and pass over a distant o
   // A fair draw fails this once in 40,000 runs.
   expect(Math.min(...shares)).toBeGreaterThan(1);
 });
+
+scenario('one string may list several addresses, as HOLDFAST_URL does', async (scene) => {
+  const taps = await start(scene, Tap, 2);
+  for (const down of taps) {
+    for (const tap of taps) tap.isDown = tap === down;
+    const client = await open(scene, { urls: [taps.map(({ url }) => url).join()] });
+    await (await client.acquire(scene.name)).release();
+  }
+});

@@ -144,7 +144,7 @@ class BaseClient(Acquirer):
     ) -> None:
         """Creates a client. It connects at its first call, and reconnects by itself.
 
-        url: the address of the service, or several to fail over between.
+        url: the address of the service, or several to fail over between, in a list or separated by commas.
         cluster_id: the only cluster that the client may use. By default it keeps to the first that it finds.
         api_key: a key, or a function that returns the current access token for each new connection.
         ca_file: a PEM file with the certificate authorities to trust, instead of the system's.

@@ -216,10 +216,17 @@ def cluster_id_of(given: object) -> str | None:
 def urls_of(given: object) -> list[str]:
     """Returns the URLs of the WebSockets."""
     several = given if isinstance(given, Iterable) and not isinstance(given, str | bytes) else [given]
-    urls = [_url_of(url) for url in several]
+    urls = [_url_of(url) for item in several for url in _split_list(item)]
     if not urls:
         raise BadRequestError("url is empty")
     return urls
+
+
+def _split_list(url: object) -> Iterable[object]:
+    """A URL may contain commas. So only a comma before a scheme separates, and none beside a `?` or `#`."""
+    if not isinstance(url, str) or re.search(r"[?#]", url):
+        return [url]
+    return re.split(r"(?i)\s*,\s*(?=(?:http|ws)s?://)", url)
 
 
 def _url_of(url: object) -> str:

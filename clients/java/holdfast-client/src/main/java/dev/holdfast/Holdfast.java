@@ -40,7 +40,10 @@ public final class Holdfast implements AutoCloseable {
     connection = keeper.connection;
   }
 
-  /** Returns a client that connects at its first call, to one of the nearest servers. */
+  /**
+   * Returns a client that connects at its first call, to one of the nearest servers. Each string
+   * may list several URLs, separated by commas.
+   */
   public static Holdfast connect(String... urls) {
     return builder(urls).connect();
   }
@@ -222,7 +225,7 @@ public final class Holdfast implements AutoCloseable {
       try {
         endpoints =
             Stream.of(urls)
-                .map(url -> Endpoint.parse(requireNonNull(url, "url").strip()))
+                .flatMap(url -> Endpoint.parseList(requireNonNull(url, "url").strip()).stream())
                 .distinct()
                 .toList();
       } catch (IllegalArgumentException e) {

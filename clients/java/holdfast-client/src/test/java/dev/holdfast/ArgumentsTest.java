@@ -63,6 +63,16 @@ class ArgumentsTest extends Scripted {
   }
 
   @Test
+  void aCommaSeparatesUrlsOnlyBeforeAScheme() {
+    Map.of(
+            "http://a:1,http://b:2", "[http://a:1, http://b:2]",
+            "http://a/x/ , WSS://b/x", "[http://a/x, https://b/x]",
+            "http://a/x,y", "[http://a/x,y]",
+            "http://a/#x,http://b", "[http://a]")
+        .forEach((given, urls) -> assertEquals(urls, Endpoint.parseList(given).toString()));
+  }
+
+  @Test
   void handles() throws Exception {
     assertRejected("JSON", () -> Handle.fromJson("{\"lockToken\":secret}"));
     assertRejected("lockToken", () -> Handle.fromJson("[]"));

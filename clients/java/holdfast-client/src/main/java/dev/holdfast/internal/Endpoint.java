@@ -17,6 +17,7 @@ import java.util.List;
 import java.util.Locale;
 import java.util.Objects;
 import java.util.regex.Pattern;
+import java.util.stream.Stream;
 import javax.net.ssl.SSLContext;
 import javax.net.ssl.SSLHandshakeException;
 import javax.net.ssl.SSLSocket;
@@ -31,6 +32,19 @@ public record Endpoint(boolean isSecure, String authority, String host, int port
   // URI.getHost rejects underscores, which the names of containers often have.
   private static final Pattern AUTHORITY =
       Pattern.compile("(?:([\\w.-]+)|\\[([^]]+)])(?::(\\d{1,5}))?");
+
+  private static final Pattern SEPARATOR = Pattern.compile("(?i)\\s*,\\s*(?=(?:http|ws)s?://)");
+
+  /**
+   * Parses URLs that are separated by commas. A URL may contain commas, so only a comma before a
+   * scheme separates, and none beside a query or fragment.
+   */
+  public static List<Endpoint> parseList(String urls) {
+    if (urls.contains("?") || urls.contains("#")) {
+      return List.of(parse(urls));
+    }
+    return Stream.of(SEPARATOR.split(urls)).map(Endpoint::parse).toList();
+  }
 
   /** Throws {@link IllegalArgumentException} with a message that shows no secret of the URL. */
   public static Endpoint parse(String url) {
