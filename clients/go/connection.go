@@ -224,12 +224,12 @@ func (c *connection) calls() []*call {
 	return calls
 }
 
-// abandon ends any claim, wait or session of the token in the background, for as long as a claim could last.
-func (c *connection) abandon(name, token string, ttl time.Duration) {
+// abandon ends any claim, wait or session of the token in the background.
+func (c *connection) abandon(name, token string, retryFor time.Duration) {
 	c.submit(&call{
 		request:  releaseOf(name, token),
 		isFinal:  true,
-		giveUpAt: time.Now().Add(max(c.timeout, ttl)),
+		giveUpAt: time.Now().Add(max(c.timeout, retryFor)),
 		done: func(_ *message, err *Error) {
 			if err != nil && c.ctx.Err() == nil {
 				c.log.add(slog.LevelWarn, "a lock may stay held until its TTL ends", "lock", name, "error", err)

@@ -127,6 +127,9 @@ const (
 	overlap = 2 * time.Second
 	// continueAfter is when a long wait is sent again, well before the service would end it.
 	continueAfter = 4 * time.Minute
+	// releaseRetry is how long the release of a granted claim is retried. Its TTL is no bound, because a
+	// failover restarts it.
+	releaseRetry = 24 * time.Hour
 	// finishTime is how long Close, or a Release whose context has ended, waits for releases.
 	finishTime = 500 * time.Millisecond
 	// gracePoll is how often Close checks whether the holders have released.

@@ -103,6 +103,9 @@ func (l *Lock) abandonMember(name, token string) {
 			l.client.conn.log.add(slog.LevelWarn, "retrying the release of a lock in a session", "lock", name, "error", err)
 			k.giveUpAt = time.Now().Add(l.ttl)
 			l.client.conn.submit(k, retryMin)
+		} else if err != nil && err.Retryable && !l.isReleaseSent {
+			// The service may keep a session for longer than this client trusts it.
+			l.client.conn.abandon(name, token, releaseRetry)
 		}
 	}
 	l.client.conn.submit(k, 0)

@@ -153,7 +153,7 @@ func (l *Lock) abandon() {
 	if l.session != nil {
 		l.session.abandonMember(l.name, l.token)
 	} else {
-		l.client.conn.abandon(l.name, l.token, l.ttl)
+		l.client.conn.abandon(l.name, l.token, releaseRetry)
 	}
 }
 

@@ -155,7 +155,9 @@ export const OVERLAP_MS = 2_000;
 export const CONTINUE_AFTER_MS = 240_000;
 /** How long a closing client, or a group that has failed, waits for its last releases. */
 export const FINISH_MS = 500;
-/** How long background releases keep the process alive: at first, and again after each rest. */
+/** How long the release of a granted claim is retried. Its TTL is no bound, because a failover restarts it. */
+export const RELEASE_RETRY_MS = 86_400_000;
+/** The longest that background releases keep the process alive: at first, and again after each rest. */
 export const LINGER_MS = 1_000;
 export const LINGER_AGAIN_MS = 3_000;
 /** The rest between those periods, during which the process may exit. */

@@ -8,6 +8,7 @@
  */
 import { Entry } from '../collections/heap.ts';
 import { errorOf, type HoldfastError, located, LockLostError, type LossReason } from '../errors.ts';
+import { RELEASE_RETRY_MS } from '../limits.ts';
 import * as Op from '../protocol/ops.ts';
 import type { OpResponse } from '../protocol/response.ts';
 import { type Call, FinalCall } from '../transport/call.ts';
@@ -117,7 +118,7 @@ export abstract class Claim implements Kept {
     if (this.#release) return this.#release;
     const now = this.keeper.host.now();
     if (this.leftMs(now) === 0) {
-      this.abandon(now + this.keeper.timeoutMs);
+      this.abandon();
       // The caller need not await a release, and an unhandled rejection would end the process.
       (this.#release ??= Promise.reject(this.loss)).catch(() => undefined);
     } else {
@@ -158,10 +159,11 @@ export abstract class Claim implements Kept {
   }
 
   /** Releases in the background, because the service may keep the claim for longer than this client trusts it. */
-  abandon(giveUpAt: number): void {
+  abandon(): void {
     const session = this.renewer === (this as Claim) ? undefined : this.renewer;
     // The end of a session releases all its locks.
     if (session?.isReleased) return;
+    const giveUpAt = this.keeper.host.now() + RELEASE_RETRY_MS;
     this.keeper.connection.abandon(this.releaseOp, this.name, this.token, giveUpAt, session);
   }
 }
@@ -187,7 +189,7 @@ class Releasing extends FinalCall {
   override failed(error: HoldfastError): void {
     this.#resolve(located(error));
     this.result.catch(() => undefined);
-    if (error.retryable && this.op !== Op.renew) this.#claim.abandon(this.#claim.renewer.deadline);
+    if (error.retryable && this.op !== Op.renew) this.#claim.abandon();
   }
 }
 

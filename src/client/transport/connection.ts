@@ -116,6 +116,8 @@ export class Connection {
   #activeAt = Infinity;
   /** When the connection rests if only background calls are open. */
   #restAt = 0;
+  /** Whether there has been no new call since the last rest. */
+  #hasRested = false;
   #wasAccepted = false;
   /** When the service began to reject the key. */
   #keyRejectedAt = -Infinity;
@@ -158,6 +160,7 @@ export class Connection {
     }
     if (this.#open.size === 0) this.#hangUpIfStale(this.#host.now());
     this.#add(call);
+    this.#hasRested = false;
     if (pauseMs === Infinity) call.isDeferred = true;
     else if (pauseMs > 0) this.#pause(call, pauseMs);
     else this.#newSessions.submit(call);
@@ -400,8 +403,11 @@ export class Connection {
     if (error.code === 'unsupported_runtime') this.#dialer.stop();
     if (!error.retryable && !this.#mayGetNewKey(error)) {
       for (const call of this.#open.all()) this.fail(call, error);
-    } else if (this.#open.size > 0 || this.#events.isNeeded()) this.#dialer.dial();
-    else this.#dialer.stop();
+    } else if (this.#open.size > 0 || this.#events.isNeeded()) {
+      // With direct routing, an idle connection dials because another is busy. Only a tick can stop that.
+      if (!this.#ticker) this.#wake(LINGER_MS);
+      this.#dialer.dial();
+    } else this.#dialer.stop();
   }
 
   /** An `apiKey` function may need a moment to obtain a new token after the old one expires. */
@@ -535,7 +541,8 @@ export class Connection {
     this.#stallWarning.tick(now, this.#dialer.error, this.#events.isNeeded());
     const isNeeded = this.#events.isNeeded() || wasAwaited || this.#open.awaited > 0;
     if (isNeeded) this.#restAt = Math.max(this.#restAt, now + LINGER_MS);
-    if (isNeeded || (isExpecting && now < this.#restAt)) return;
+    const isStillDown = this.#hasRested && !this.#link && !this.#dialer.hasAttempts;
+    if (isNeeded || (isExpecting && now < this.#restAt && !isStillDown)) return;
     this.#ticker?.cancel();
     this.#ticker = undefined;
     if (isExpecting) this.#rest();
@@ -597,11 +604,17 @@ export class Connection {
     this.#queue(call);
   }
 
-  /** Lets the process exit. If something else keeps it alive, the background calls are retried later. */
+  /**
+   * Lets the process exit. If something else keeps it alive, the background calls are retried later. All
+   * connections of the process wake at the same times, or they could take turns at keeping it alive.
+   */
   #rest(): void {
     this.#hangUp();
     this.#unsent = [];
-    this.#restTimer = this.#host.after(REST_MS, () => {
+    this.#hasRested = true;
+    const periodMs = LINGER_AGAIN_MS + REST_MS;
+    const restMs = TICK_MS + periodMs - ((this.#host.now() + TICK_MS) % periodMs);
+    this.#restTimer = this.#host.after(restMs, () => {
       this.#wake(LINGER_AGAIN_MS);
       this.#dialer.dial();
     });

@@ -1,6 +1,7 @@
 /** A client with direct routing and three servers, on a virtual clock. */
 import { describe, expect, test } from 'vitest';
 import { Holdfast, type HoldfastOptions } from '../../../src/client/index.ts';
+import { LINGER_AGAIN_MS } from '../../../src/client/limits.ts';
 import { SlotLocator } from '../../../src/cluster/routing/slot-locator.ts';
 import { Machine } from '../model-machine.ts';
 import { ModelServer } from '../model-server.ts';
@@ -91,6 +92,19 @@ describe.each([1, 2])('with seed %d', (seed) => {
     await scene.expectDirect();
     await settled(world, holdfast.close());
     expect([machine.openHandles, machine.warnings]).toEqual([0, []]);
+  });
+
+  test('a connection that was idle when the service went away does not keep the process alive', async () => {
+    const { world, machine, servers, holdfast } = await start();
+    await world.until(world.now + 2_500);
+    await settled(world, holdfast.get('job'));
+    await world.until(world.now + 800);
+    const lock = await settled(world, holdfast.acquire('job'));
+    for (const server of servers) server.kill();
+    await expect(settled(world, lock.release())).rejects.toMatchObject({ code: 'unavailable' });
+    const endedAt = world.now;
+    while (!machine.wouldExit && world.now < endedAt + 60_000) await world.until(world.now + 50);
+    expect(world.now - endedAt).toBeLessThanOrEqual(LINGER_AGAIN_MS);
   });
 
   test('a busy client without held locks completes slow connects', async () => {

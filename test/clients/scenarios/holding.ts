@@ -1,7 +1,8 @@
 /** How long a lock is held: changes of its TTL, the longest and shortest hold, and repeated elections. */
 import { expect } from 'vitest';
 import { pause } from '../../../harness/servers/holdfast.ts';
-import { expectEndsFirst, scenario, stage, untilFree, untilQueued } from '../stage.ts';
+import { until } from '../../../harness/patience.ts';
+import { EVENTUALLY, expectEndsFirst, scenario, stage, tapped, untilFree, untilQueued } from '../stage.ts';
 
 const HOUR_MS = 3_600_000;
 
@@ -88,6 +89,26 @@ scenario('a leader that was cut off campaigns again', async ({ client, relay, wi
   await campaign.resign();
   expect(await witness.get(name)).toMatchObject({ held: false, queueLength: 0 });
 });
+
+// A restart gives every claim a new TTL, so a claim that is not released would block its own holder.
+for (const [title, isLost, isInSession] of [
+  ['a lost lock', true, false],
+  ['a lost lock of a session', true, true],
+  ['a lock whose release has failed', false, false],
+] as const) {
+  scenario(`${title} is released after an outage that outlasts its TTL and the timeout`, async (scene) => {
+    const { tap, client } = await tapped(scene, 3_000);
+    const lock = await (isInSession
+      ? (await client.session(3_000)).acquire(scene.name)
+      : client.acquire(scene.name, { ttlMs: 3_000 }));
+    tap.goDown();
+    if (isLost) await lock.lost();
+    await expect(lock.release()).rejects.toThrow();
+    await pause(4_000);
+    tap.isDown = false;
+    await until(() => tap.requests.some(({ op }) => op === 'release'), EVENTUALLY);
+  });
+}
 
 scenario('a campaign outlasts a forced release, but not its client', async ({ client, witness, name }) => {
   const campaign = await client.campaign(name);

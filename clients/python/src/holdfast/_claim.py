@@ -329,7 +329,7 @@ class Claim:
 
     def _abandon(self, failure: HoldfastError | None = None) -> None:
         if failure is None or failure.retryable:
-            self._connection.abandon(self._request("release"), self.ttl_ms / 1000)
+            self._connection.abandon(self._request("release"), limits.RELEASE_RETRY)
 
     def _time_to_keep(self) -> float:
         return max(0.0, self._time_left()) if self.is_in_grace else self.remaining()

@@ -142,9 +142,9 @@ class Connection:
     def resend_after(self, call: Call, pause: float) -> None:
         self._calls.resend_at(call, now() + pause)
 
-    def abandon(self, release: Message, ttl: float) -> None:
-        """Ends any claim or wait of the token in the background, for as long as a claim could last."""
-        self.submit(Call(release, now() + max(self.timeout, ttl)))
+    def abandon(self, release: Message, retry_for: float) -> None:
+        """Ends any claim or wait of the token in the background."""
+        self.submit(Call(release, now() + max(self.timeout, retry_for)))
 
     def notify(self, request: Message) -> None:
         """Sends a request that concerns only the current socket, and ignores the response."""

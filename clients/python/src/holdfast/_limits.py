@@ -141,6 +141,8 @@ AVOID_INTERVAL: Final = 10.0
 OVERLAP: Final = 2.0
 # When a long wait is sent again, well before the service would end it.
 CONTINUE_AFTER: Final = 240.0
+# How long the release of a granted claim is retried. Its TTL is no bound, because a failover restarts it.
+RELEASE_RETRY: Final = 86_400.0
 # How long a closing client, or an exiting interpreter, tries to send its last releases.
 FINISH: Final = 0.5
 # How long an `api_key` function has to replace a token that the service no longer accepts.

@@ -54,7 +54,12 @@ class SessionClaim(Claim):
 
         def done(outcome: Outcome) -> None:
             is_final = not isinstance(outcome, HoldfastError) and outcome.get("code") in _FINAL
-            if is_final or self.remaining() == 0:
+            if is_final:
+                return
+            if self.remaining() == 0:
+                # The service may keep a session for longer than this client trusts it.
+                if not self._is_release_sent:
+                    self._connection.abandon(release, limits.RELEASE_RETRY)
                 return
             if tries == 0:
                 cause = failure_of(outcome)

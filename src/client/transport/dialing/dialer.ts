@@ -109,6 +109,10 @@ export class Dialer {
     this.cluster = servers.cluster ?? new Cluster(host, servers.clusterId);
   }
 
+  get hasAttempts(): boolean {
+    return this.#attempts.size > 0;
+  }
+
   /**
    * Tries at once if the client was idle, and otherwise after a pause. Does nothing if it is trying
    * already.
