@@ -11,6 +11,15 @@ import type { OpenRequest, Responder } from '../connections/open-request.ts';
 /** Why a wait or watch must end early. */
 export type Ending = 'cancelled' | 'draining' | 'gone';
 
+/**
+ *   wanted ◄──► silent     the client has stopped responding, so the lock must not be granted to it
+ *      └──────────┴──► an `Ending`, which is final
+ */
+type ClientState = 'wanted' | 'silent' | Ending;
+
+/** In which attempt a worker has last queued the wait or registered the watch. */
+type Registration = 'never' | 'earlier attempt' | 'latest attempt';
+
 /** Acts on the request on behalf of its client. */
 interface Owner {
   end(request: WaitOrWatch, why: Ending): void;
@@ -44,25 +53,20 @@ export class WaitOrWatch implements OpenRequest {
   attempt = 0;
   lastAttempt = 0;
   sentAt = 0;
-  /**
-   * Whether a worker has queued the wait or registered the watch: in the open attempt, and in any attempt.
-   */
-  isRegistered = false;
-  wasRegistered = false;
-  /** An earlier attempt may have got the lock. */
-  isUnknown = false;
+  registration: Registration = 'never';
+  /** An attempt has had an unknown outcome, and no later one has shown that it didn't acquire the lock. */
+  mayHoldLock = false;
+  /** The request has been sent more than once. */
   isResumed = false;
   /** The last time at which the wait was known not to be released, as far as this process could tell. */
   wantedAt: number;
-  /** The client has stopped responding. Never true while the request is ending. */
-  isSilent = false;
   /** The result of the last attempt. */
   code: ErrorCode = 'moving';
 
   retryAt = 0;
   retryMs: number = LIMITS.resumeMs;
 
-  ending: Ending | undefined;
+  state: ClientState = 'wanted';
   endingAt = 0;
   /** Id of the open cancellation, or 0 if there is none. */
   cancelId = 0;
@@ -87,7 +91,11 @@ export class WaitOrWatch implements OpenRequest {
   }
 
   get isEnding(): boolean {
-    return this.ending !== undefined;
+    return this.state !== 'wanted' && this.state !== 'silent';
+  }
+
+  get isSilent(): boolean {
+    return this.state === 'silent';
   }
 
   /** Only this process knows the lock token, and nobody else will learn it. */
@@ -98,8 +106,8 @@ export class WaitOrWatch implements OpenRequest {
   /** Tells the worker whether the client may continue this wait, at its position in the queue. */
   get cancelFlag(): KindFlag | undefined {
     if (this.isSilent) return KindFlag.silent;
-    if (this.kind !== Kind.acquire || this.madeToken || this.ending === 'cancelled') return undefined;
-    return this.ending === 'draining' ? KindFlag.detach : KindFlag.disconnected;
+    if (this.kind !== Kind.acquire || this.madeToken || this.state === 'cancelled') return undefined;
+    return this.state === 'draining' ? KindFlag.detach : KindFlag.disconnected;
   }
 
   setSilent(isSilent: boolean): void {
@@ -126,10 +134,9 @@ export class WaitOrWatch implements OpenRequest {
 
   /** Called when a worker has queued the wait or registered the watch. */
   registered(): void {
-    this.isRegistered = true;
-    this.wasRegistered = true;
+    this.registration = 'latest attempt';
     // A waiter does not hold the lock, so no earlier attempt can have acquired it.
-    this.isUnknown = false;
+    this.mayHoldLock = false;
     this.retryMs = LIMITS.resumeMs;
     if (this.kind === Kind.watch) this.until = Infinity;
   }
@@ -161,13 +168,13 @@ export class WaitOrWatch implements OpenRequest {
 
   /** The final response when the request is given up before its time. */
   get earlyCode(): ErrorCode {
-    return this.isUnknown ? this.finalCode : this.code;
+    return this.mayHoldLock ? this.finalCode : this.code;
   }
 
   /** The final response when the time is up. */
   get finalCode(): ErrorCode {
     if (this.kind === Kind.watch) return this.code === 'outcome_unknown' ? 'shard_unavailable' : this.code;
-    if (this.isUnknown) return 'outcome_unknown';
-    return this.wasRegistered && this.code !== 'mixed_versions' ? 'wait_timeout' : this.code;
+    if (this.mayHoldLock) return 'outcome_unknown';
+    return this.registration !== 'never' && this.code !== 'mixed_versions' ? 'wait_timeout' : this.code;
   }
 }

@@ -218,7 +218,7 @@ export class WaitsAndWatches implements Connection, Waits {
     for (const request of this.all) {
       if (request.until < overdue) this.expire(request);
       else if (request.isEnding && request.endingAt < overdue) this.expireEnding(request);
-      if (request.attempt !== NONE && !request.isRegistered && request.sentAt < overdue) {
+      if (request.attempt !== NONE && request.registration !== 'latest attempt' && request.sentAt < overdue) {
         this.failed(request, 'outcome_unknown');
       }
       if (request.cancelId !== NONE && request.cancelSentAt < overdue) {
@@ -282,7 +282,7 @@ export class WaitsAndWatches implements Connection, Waits {
     const responder = this.takeResponder(request);
     this.remove(request);
     const isCancelled = view.getUint8(at + RESPONSE_CODE_AT) === CODES.cancelled.wire;
-    if (isCancelled && request.ending === 'draining') responder?.rejected('draining');
+    if (isCancelled && request.state === 'draining') responder?.rejected('draining');
     // An older owner withdraws a silent waiter. Every released client retries after this code.
     else if (isCancelled && request.isSilent)
       responder?.rejected(this.context.connections.overloaded('silent_waiter'));
@@ -294,8 +294,8 @@ export class WaitsAndWatches implements Connection, Waits {
     this.attempts.delete(request.attempt);
     request.attempt = NONE;
     request.code = code;
-    if (request.isRegistered) request.wantedAt = this.context.clock.now();
-    if (code === 'outcome_unknown') request.isUnknown = true;
+    if (request.registration === 'latest attempt') request.wantedAt = this.context.clock.now();
+    if (code === 'outcome_unknown') request.mayHoldLock = true;
     if (request.isEnding) return this.failedWhileEnding(request);
     if (this.isCutOff && code === 'shard_unavailable') return this.conclude(request, request.earlyCode);
     if (request.mayTryAgainAfter(code) && this.context.clock.now() < request.until) this.retryLater(request);
@@ -322,7 +322,7 @@ export class WaitsAndWatches implements Connection, Waits {
     request.attempt = id;
     request.lastAttempt = id;
     request.sentAt = now;
-    request.isRegistered = false;
+    if (request.registration === 'latest attempt') request.registration = 'earlier attempt';
     this.attempts.set(id, request);
   }
 
@@ -408,13 +408,13 @@ export class WaitsAndWatches implements Connection, Waits {
   setSilent(request: WaitOrWatch, isSilent: boolean): void {
     if (!this.all.has(request) || request.isEnding || request.isSilent === isSilent) return;
     const now = this.context.clock.now();
-    request.isSilent = isSilent;
+    request.state = isSilent ? 'silent' : 'wanted';
     this.due.delete(request);
     if (isSilent) return this.sendCancel(request, now);
     this.forgetCancel(request);
     request.wantedAt = now;
     // The open attempt may have been granted before the mark arrived.
-    if (this.attempts.delete(request.attempt)) request.isUnknown = true;
+    if (this.attempts.delete(request.attempt)) request.mayHoldLock = true;
     this.sendAgain(request, now);
   }
 
@@ -424,21 +424,21 @@ export class WaitsAndWatches implements Connection, Waits {
     if (!this.all.has(request)) return;
     if (why === 'gone') this.takeResponder(request);
     if (request.isEnding) return;
-    request.ending = why;
-    request.isSilent = false;
+    request.state = why;
     request.endingAt = this.context.clock.now();
     this.due.delete(request);
     const isPending = request.attempt !== NONE;
     const isWatch = request.kind === Kind.watch;
     // The request has no lock and will not get one, so the client can get its response at once.
-    if (isWatch || !(isPending || request.isUnknown)) this.respondEnded(request);
-    const leavesNothing = !isPending && (isWatch || !(request.wasRegistered || request.isUnknown));
+    if (isWatch || !(isPending || request.mayHoldLock)) this.respondEnded(request);
+    const leavesNothing =
+      !isPending && (isWatch || (request.registration === 'never' && !request.mayHoldLock));
     if (leavesNothing) this.remove(request);
     else this.sendCancel(request, request.endingAt);
   }
 
   private failedWhileEnding(request: WaitOrWatch): void {
-    if (!request.isUnknown) this.respondEnded(request);
+    if (!request.mayHoldLock) this.respondEnded(request);
     if (request.kind === Kind.watch) this.remove(request);
     else if (request.cancelId === NONE && !this.due.has(request)) this.retryLater(request);
   }
@@ -475,13 +475,13 @@ export class WaitsAndWatches implements Connection, Waits {
 
   private expire(request: WaitOrWatch): void {
     if (request.attempt !== NONE) request.code = 'outcome_unknown';
-    if (request.attempt !== NONE) request.isUnknown = true;
+    if (request.attempt !== NONE) request.mayHoldLock = true;
     this.conclude(request, request.finalCode);
   }
 
   /** Tells the client that the request has ended without a lock. */
   private respondEnded(request: WaitOrWatch): void {
-    this.takeResponder(request)?.rejected(request.ending === 'draining' ? 'draining' : 'cancelled');
+    this.takeResponder(request)?.rejected(request.state === 'draining' ? 'draining' : 'cancelled');
   }
 
   private conclude(request: WaitOrWatch, code: ErrorCode): void {

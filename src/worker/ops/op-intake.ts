@@ -12,7 +12,7 @@ import { CODES } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { type MaybeReason, NO_REASON, Reason } from '../../platform/metrics/general-path.ts';
 import { Kind, KindFlag, type Op, OpFlag } from '../../platform/op.ts';
-import { RESPONSE_CODE_AT, writeResponse } from '../../protocol/binary/response.ts';
+import { writeResponse } from '../../protocol/binary/response.ts';
 import { writableFormats } from '../../storage/slots/formats.ts';
 import { type BatchBytes, sizeAt, slotAt } from '../channel/op-record.ts';
 import type { WorkerWith } from '../shard/dependencies.ts';
@@ -208,12 +208,11 @@ export class OpIntake {
     // In the round, so that the rejection follows the responses that used up the limit.
     else if (this.largeReads.isOverLimit(op) || !this.host.largeStates.admits(owned.slot, op, now))
       reject(round, op, this.overloaded('expensive_read'), TOO_MANY_LARGE_READS);
-    else if (decide(owned.slot, op, now, this.attached.notifications)) this.roundTrips.slotChanged(owned);
-    else if (
-      round.responses.length > start &&
-      round.responses.bytes[start + RESPONSE_CODE_AT] === CODES.overloaded.wire
-    )
-      this.overloaded('slot_full');
+    else {
+      const decided = decide(owned.slot, op, now, this.attached.notifications);
+      if (decided === 'changed') this.roundTrips.slotChanged(owned);
+      else if (decided === 'slot_full') this.host.counters.countOverloaded('slot_full');
+    }
     this.largeReads.record(op, round.responses.length - start);
   }
 
@@ -257,6 +256,7 @@ export class OpIntake {
     else if (!this.undecided.add(op)) this.reject(op, this.overloaded('worker_full'));
   }
 
+  /** Counts the rejection, and returns its code. */
   private overloaded(reason: OverloadReason): number {
     this.host.counters.countOverloaded(reason);
     return CODES.overloaded.wire;

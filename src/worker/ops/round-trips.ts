@@ -70,6 +70,25 @@ interface SentRound extends Trip {
   readonly left: readonly OwnedSlot[];
 }
 
+/** Rounds can be sent. */
+interface InTerm {
+  readonly name: 'in term';
+  readonly term: Term;
+  readonly pipeline: Pipeline<SentRound>;
+  readonly checkpoints: Checkpoints;
+}
+
+/** Nothing is sent, but the round trips of the last term may still be running. */
+const BETWEEN_TERMS = { name: 'between terms' } as const;
+
+/** A commit has failed, and its outcome is not known yet. */
+interface Doubt {
+  /** Monotonic ms. */
+  readonly since: number;
+  /** The latest failure. */
+  readonly cause: ShardError;
+}
+
 export class RoundTrips implements PipelineOwner<SentRound> {
   private readonly shard: Shard;
   private readonly host: Host;
@@ -83,19 +102,15 @@ export class RoundTrips implements PipelineOwner<SentRound> {
   private unconfirmed: Round[] = [];
   private confirmedSeq = 0;
   private readonly pace = new Pace();
-  private pipeline: Pipeline<SentRound> | undefined;
+  private phase: InTerm | typeof BETWEEN_TERMS = BETWEEN_TERMS;
   /** Round trips that have not ended, including those of earlier terms. */
   private running = 0;
-  private term: Term | undefined;
-  private checkpoints: Checkpoints | undefined;
   /** The number of rounds sent, and the number of the last round that succeeded. */
   private sentRounds = 0;
   private succeededRounds = 0;
   /** Seq of the last journal entry that was sent. */
   private sentSeq = 0;
-  /** When the shard came into doubt (monotonic ms); 0: it is not in doubt. */
-  private doubtSince = 0;
-  private doubtCause: ShardError | undefined;
+  private doubt: Doubt | undefined;
   /** Both are lowered when the shard rejects a commit for its size. */
   private commitBytesMax: number = LIMITS.commitBytesMax;
   private entryBytesMax: number = LIMITS.entryBytesMax;
@@ -117,17 +132,16 @@ export class RoundTrips implements PipelineOwner<SentRound> {
   // ---- the term
 
   get currentTerm(): Term | undefined {
-    return this.term;
+    return this.phase.name === 'in term' ? this.phase.term : undefined;
   }
 
   begin(term: Term, checkpoints: Checkpoints): void {
-    this.term = term;
-    this.pipeline = new Pipeline(term, this.host.clock, this.pace, this);
-    this.checkpoints = checkpoints;
+    const pipeline = new Pipeline<SentRound>(term, this.host.clock, this.pace, this);
+    this.phase = { name: 'in term', term, pipeline, checkpoints };
     this.sentSeq = 0;
     this.unconfirmed = [];
     this.confirmedSeq = 0;
-    this.doubtSince = 0;
+    this.doubt = undefined;
   }
 
   /** Call this before `end`. */
@@ -142,12 +156,10 @@ export class RoundTrips implements PipelineOwner<SentRound> {
    * the store still reads its bytes.
    */
   end(): void {
-    const { term, pipeline } = this;
-    this.term = undefined;
-    this.checkpoints = undefined;
+    const { term, pipeline } = this.phase.name === 'in term' ? this.phase : {};
+    this.phase = BETWEEN_TERMS;
     this.termRecordChanged = false;
-    this.pipeline = undefined;
-    this.doubtSince = 0;
+    this.doubt = undefined;
     term?.abandon();
     this.trail?.reset();
     const now = this.host.clock.now();
@@ -158,7 +170,7 @@ export class RoundTrips implements PipelineOwner<SentRound> {
 
   /** Makes the next commit due, since the term's record is written with each commit. */
   commitTermRecord(): void {
-    this.termRecordChanged = this.term !== undefined;
+    this.termRecordChanged = this.phase.name === 'in term';
   }
 
   /** From now on no commit is made for checkpoints alone. */
@@ -180,14 +192,14 @@ export class RoundTrips implements PipelineOwner<SentRound> {
 
   /** Whether ops may be decided into the open round now. */
   acceptsOps(now: number): boolean {
-    if (this.doubtSince !== 0 || !this.open.hasCapacity()) return false;
+    if (this.isInDoubt || !this.open.hasCapacity()) return false;
     return this.inFlightMs(now) < this.stallMs;
   }
 
   /** Call after effects of the slot were added to the open round. */
   readonly slotChanged = (owned: OwnedSlot): void => {
     owned.slot.changedIn = this.openRoundNumber;
-    this.checkpoints?.markDirty(owned, this.sentSeq + 1);
+    if (this.phase.name === 'in term') this.phase.checkpoints.markDirty(owned, this.sentSeq + 1);
     this.attached.slotChanged(owned);
   };
 
@@ -196,20 +208,19 @@ export class RoundTrips implements PipelineOwner<SentRound> {
    * slot has uncommitted effects.
    */
   ageMs(owned: OwnedSlot, now: number): number {
-    return this.term === undefined || owned.slot.changedIn > this.succeededRounds
-      ? Infinity
-      : now - this.term.sentAt;
+    const term = this.currentTerm;
+    return term === undefined || owned.slot.changedIn > this.succeededRounds ? Infinity : now - term.sentAt;
   }
 
   // ---- doubt
 
   get isInDoubt(): boolean {
-    return this.doubtSince !== 0;
+    return this.doubt !== undefined;
   }
 
   /** How long the shard has been in doubt, in ms; 0 if it is not. */
   inDoubtMs(now: number): number {
-    return this.doubtSince === 0 ? 0 : now - this.doubtSince;
+    return this.doubt === undefined ? 0 : now - this.doubt.since;
   }
 
   beginDoubt(cause: ShardError): void {
@@ -218,23 +229,26 @@ export class RoundTrips implements PipelineOwner<SentRound> {
       this.entryBytesMax = Math.max(LIMITS.commitPartBytesMin, this.commitBytesMax >> 1);
       this.open.limitEntry(this.entryBytesMax);
     }
-    this.doubtCause = cause;
-    if (this.doubtSince === 0) this.doubtSince = this.host.clock.now();
+    this.doubt = { since: this.doubt?.since ?? this.host.clock.now(), cause };
   }
 
   endDoubt(): void {
-    this.doubtSince = 0;
+    this.doubt = undefined;
   }
 
   // ---- round trips
 
   get isInFlight(): boolean {
-    return this.pipeline?.oldest !== undefined;
+    return this.oldestInFlight !== undefined;
+  }
+
+  private get oldestInFlight(): SentRound | undefined {
+    return this.phase.name === 'in term' ? this.phase.pipeline.oldest : undefined;
   }
 
   /** For how long the oldest round has been in flight; 0 if there is none. */
   inFlightMs(now: number): number {
-    const oldest = this.pipeline?.oldest;
+    const oldest = this.oldestInFlight;
     return oldest === undefined ? 0 : now - oldest.sentAt;
   }
 
@@ -251,46 +265,48 @@ export class RoundTrips implements PipelineOwner<SentRound> {
 
   /** Sends the open round when there is a reason to, and the pipeline has room for it. */
   sendIfDue(): void {
-    const { term, pipeline } = this;
-    if (term === undefined || pipeline === undefined) return;
-    const { violation } = this.checkpoints!.contract;
+    const { phase } = this;
+    if (phase.name === 'between terms') return;
+    const { pipeline, checkpoints } = phase;
+    const { violation } = checkpoints.contract;
     if (violation !== undefined) this.shard.loseTerm(violation);
     else if (pipeline.oldest === undefined) {
-      if (this.isDue()) this.send(term, pipeline);
+      if (this.isDue(checkpoints)) this.send(phase);
     } else if (!this.isInDoubt) {
       pipeline.resendStale();
-      if (!this.open.isEmpty() && pipeline.mayFollow() && !this.hasChanges()) this.send(term, pipeline);
+      if (!this.open.isEmpty() && pipeline.mayFollow() && !this.hasChanges(checkpoints)) this.send(phase);
     }
   }
 
   /** Fails responses that were due at or before `before`, if the oldest round trip has stalled. */
   failExpired(before: number, now: number): void {
     // Not the longer limit of a shard over several regions: the front and the peers don't wait that long.
-    if (this.inFlightMs(now) > LIMITS.stallMs) {
-      for (const { round } of this.pipeline!.trips)
+    if (this.phase.name === 'in term' && this.inFlightMs(now) > LIMITS.stallMs) {
+      for (const { round } of this.phase.pipeline.trips)
         this.host.delivery.fail(round, CODES.shard_unavailable.wire, false, before, now);
       this.host.delivery.fail(this.open, CODES.shard_unavailable.wire, false, before, now);
     }
     if (this.inDoubtMs(now) > this.shard.limits.commitTimeoutMs)
-      this.shard.report.commitFailed(this.doubtCause);
+      this.shard.report.commitFailed(this.doubt?.cause);
   }
 
-  private isDue(): boolean {
+  private isDue(checkpoints: Checkpoints): boolean {
     return (
       !this.open.isEmpty() ||
       this.attached.hasWatchStatesDue ||
-      this.hasChanges() ||
-      (!this.stopping && this.checkpoints!.isUrgent(this.host.clock.now()))
+      this.hasChanges(checkpoints) ||
+      (!this.stopping && checkpoints.isUrgent(this.host.clock.now()))
     );
   }
 
   /** A commit is due even without an effect. */
-  private hasChanges(): boolean {
+  private hasChanges(checkpoints: Checkpoints): boolean {
     if (this.termRecordChanged || this.freezer.isDue) return true;
-    return (this.checkpoints?.isSlotWaiting ?? false) || (this.trail?.isBehind ?? false);
+    return checkpoints.isSlotWaiting || (this.trail?.isBehind ?? false);
   }
 
-  private send(term: Term, pipeline: Pipeline<SentRound>): void {
+  private send(phase: InTerm): void {
+    const { term, pipeline, checkpoints } = phase;
     const round = this.open;
     const number = ++this.sentRounds;
     const sentAt = this.host.clock.now();
@@ -298,14 +314,14 @@ export class RoundTrips implements PipelineOwner<SentRound> {
     this.open = this.spare.pop() ?? new Round(this.trail);
     this.open.limitEntry(this.entryBytesMax);
     this.attached.notifications.round = this.open;
-    const hasChanges = this.hasChanges();
+    const hasChanges = this.hasChanges(checkpoints);
     const allowsFollowers = !hasChanges && this.pace.depth > 1 && term.canSendEarly;
     const left: OwnedSlot[] = [];
     const changing: Changing = { left, arrived: [] };
-    const isRead = round.effects.count === 0 && !hasChanges && !this.checkpoints!.isUrgent(sentAt);
-    const entry = isRead ? undefined : this.planCommit(term, round, sentAt, changing, allowsFollowers);
+    const isRead = round.effects.count === 0 && !hasChanges && !checkpoints.isUrgent(sentAt);
+    const entry = isRead ? undefined : this.planCommit(phase, round, sentAt, changing, allowsFollowers);
     const sent = { term, round, number, left, entry, seq: this.sentSeq, sentAt, allowsFollowers };
-    const { violation } = this.checkpoints!.contract;
+    const { violation } = checkpoints.contract;
     this.running++;
     this.unconfirmed.push(round);
     if (violation !== undefined) return this.ended(sent, 'lost', violation);
@@ -315,7 +331,7 @@ export class RoundTrips implements PipelineOwner<SentRound> {
   }
 
   private planCommit(
-    term: Term,
+    { term, checkpoints }: InTerm,
     round: Round,
     now: number,
     changing: Changing,
@@ -331,7 +347,7 @@ export class RoundTrips implements PipelineOwner<SentRound> {
     // Checkpoints advance by a chunk even if the limit is used up.
     const spareBytes = Math.max(1, this.commitBytesMax - bytes - (trail?.length ?? 0));
     const plan = (): Change[] => {
-      const planned = this.checkpoints!.plan(seq, bytes, spareBytes, now, changing);
+      const planned = checkpoints.plan(seq, bytes, spareBytes, now, changing);
       this.freezer.announce(round, now);
       return planned;
     };
@@ -345,17 +361,18 @@ export class RoundTrips implements PipelineOwner<SentRound> {
   }
 
   ended(sent: SentRound, end: CommitEnd | undefined, error?: unknown): void {
-    const violation = end === 'committed' && this.term === sent.term ? this.checkOrder(sent) : error;
-    if (violation instanceof ContractViolation && this.term === sent.term) this.shard.loseTerm(violation);
+    const violation = end === 'committed' && this.currentTerm === sent.term ? this.checkOrder(sent) : error;
+    if (violation instanceof ContractViolation && this.currentTerm === sent.term)
+      this.shard.loseTerm(violation);
     else if (end === undefined && !(error instanceof TermAbandoned))
       this.shard.report.log('error', 'unexpected error during a commit', error);
     this.running--;
-    if (this.term === sent.term && end === 'committed') {
+    if (this.currentTerm === sent.term && end === 'committed') {
       this.succeed(sent);
       return;
     }
     // The round has left the pipeline, so it fails only below, where it may be certain that it had no effect.
-    if (this.term === sent.term) this.shard.loseTerm();
+    if (this.currentTerm === sent.term) this.shard.loseTerm();
     this.fail(sent.round, end === 'lost');
     this.spare.push(sent.round);
   }

@@ -61,7 +61,7 @@ export const PIPELINE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'a handover is sent behind other round trips',
     file: ROUND_TRIPS,
-    find: 'pipeline.mayFollow() && !this.hasChanges()',
+    find: 'pipeline.mayFollow() && !this.hasChanges(checkpoints)',
     replace: 'pipeline.mayFollow()',
     tests: TESTS,
   },

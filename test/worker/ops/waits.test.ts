@@ -320,3 +320,13 @@ it('while the store is low on space, new acquires are rejected but resumed waits
   expect(held.said).toMatchObject({ status: 201 });
   rig.checkRun();
 });
+
+it('counts an acquire that finds its slot full as `slot_full`, and no other rejection', async () => {
+  const { a } = await alone();
+  await a.ask(claim('first'));
+  expect(await a.ask(claim('second'))).toMatchObject({ code: 'lock_held' });
+  expect(a.counters.overloaded('slot_full')).toBe(0);
+  setLimits({ slotBytesMax: 1 });
+  expect(await a.ask(wait('third'))).toMatchObject({ code: 'overloaded' });
+  expect(a.counters.overloaded('slot_full')).toBe(1);
+});

@@ -6,7 +6,7 @@
  *   └─► no valid credential ─► 401, or 429 if the address is over its rate limit
  */
 import type { Clock } from '../../../platform/clock.ts';
-import { type Authenticator, UNAUTHENTICATED, UNCHECKED } from '../../identity/auth.ts';
+import { type Authenticator, UNAUTHENTICATED } from '../../identity/auth.ts';
 import { Identity } from '../../identity/identity.ts';
 import type { ShedReport } from '../../admission/overload/shed-report.ts';
 import type { Exchange } from './exchange.ts';
@@ -17,24 +17,26 @@ export interface AuthenticationContext {
   readonly shedReport: Pick<ShedReport, 'count'>;
 }
 
+/** `pending`: a token must be verified first, so the request is accepted or rejected in a later turn. */
+export type Authentication = 'accepted' | 'rejected' | 'pending';
+
 /**
- * Calls `go` once the caller is authenticated, or responds with an error.
+ * Calls `proceed` once the caller is authenticated, or responds with an error.
  *
  * @param authorization the Authorization header, or '' if there is none
- * @returns true if a token must be verified first, in which case `go` is called later
  */
 export function authenticate(
   context: AuthenticationContext,
   exchange: Exchange,
   authorization: string,
-  go: () => void,
-): boolean {
+  proceed: () => void,
+): Authentication {
   const { auth, clock } = context;
   const identity = auth.authenticate(authorization);
   if (identity instanceof Identity) {
     exchange.identity = identity;
-    go();
-    return false;
+    proceed();
+    return 'accepted';
   }
   // Verifying a token costs CPU time, so it is charged to the address's rate limit first, and refunded on
   // success.
@@ -42,13 +44,13 @@ export function authenticate(
   if (bucket?.take(1, clock.now()) === 0) {
     auth.rejections.count('rate');
     exchange.rateLimited(bucket.waitMs);
-    return false;
+    return 'rejected';
   }
   if (identity === UNAUTHENTICATED) {
     const unusable = auth.whyUnusable(authorization);
     if (unusable === undefined) exchange.unauthenticated();
     else exchange.rejectToken(unusable);
-    return false;
+    return 'rejected';
   }
   auth
     .check(authorization)
@@ -60,8 +62,8 @@ export function authenticate(
       }
       bucket?.charge(-1);
       exchange.identity = found;
-      go();
+      proceed();
     })
     .catch((error: unknown) => exchange.crashed(error));
-  return identity === UNCHECKED;
+  return 'pending';
 }

@@ -98,21 +98,21 @@ export class Http {
     const { settings } = this;
     return {
       acquireLock: (exchange, request) => this.acquire(exchange, request),
-      renewLock: (exchange, request) => this.ofClaim(exchange, request, Kind.renew),
-      downgradeLock: (exchange, request) => this.ofClaim(exchange, request, Kind.downgrade),
+      renewLock: (exchange, request) => this.submitWithLockToken(exchange, request, Kind.renew),
+      downgradeLock: (exchange, request) => this.submitWithLockToken(exchange, request, Kind.downgrade),
       releaseLock: (exchange, request) => this.release(exchange, request),
       getLock: (exchange) => this.get(exchange),
-      verifyLock: (exchange) => this.ofLock(exchange, new OneRequest(Kind.verify)),
+      verifyLock: (exchange) => this.submitLockOp(exchange, new OneRequest(Kind.verify)),
       getLockHistory: this.expensive((exchange) => this.historyOf(exchange)),
       listLocks: this.shared((exchange) => this.list(exchange)),
-      getTopLocks: this.shared((exchange) => this.top(exchange, false)),
-      getTopLocksHistory: this.shared((exchange) => this.top(exchange, true)),
+      getTopLocks: this.shared((exchange) => this.top(exchange, { isHistory: false })),
+      getTopLocksHistory: this.shared((exchange) => this.top(exchange, { isHistory: true })),
       runBatch: (exchange) => this.batch(exchange),
 
-      openSession: (exchange) => this.one(exchange, new OneRequest(Kind.sessionOpen)),
-      keepSessionAlive: (exchange) => this.ofSession(exchange, Kind.sessionRenew),
-      endSession: (exchange) => this.ofSession(exchange, Kind.sessionEnd),
-      getSession: (exchange) => this.ofSession(exchange, Kind.sessionGet),
+      openSession: (exchange) => this.submitSessionOp(exchange, new OneRequest(Kind.sessionOpen)),
+      keepSessionAlive: (exchange) => this.submitWithSessionId(exchange, Kind.sessionRenew),
+      endSession: (exchange) => this.submitWithSessionId(exchange, Kind.sessionEnd),
+      getSession: (exchange) => this.submitWithSessionId(exchange, Kind.sessionGet),
 
       getShards: this.shared((exchange) => this.shards(exchange)),
       planShards: (exchange) => this.changeShards(exchange, 'plan'),
@@ -171,9 +171,11 @@ export class Http {
       if (!this.countsTowardRate(exchange, endpoint) || this.isWithinRate(exchange))
         this.respond(exchange, headers, endpoint);
     };
-    if (!authenticate(this.settings, exchange, request.getHeader('authorization'), respond)) return;
-    headers = copyOf(request);
-    exchange.keepBody();
+    if (authenticate(this.settings, exchange, request.getHeader('authorization'), respond) === 'pending') {
+      // The listener frees the headers and the body when this call returns.
+      headers = copyOf(request);
+      exchange.keepBody();
+    }
   }
 
   /** Renewals and releases are left to the gate (api/admission/gate.ts), and a batch counts its own items. */
@@ -222,23 +224,22 @@ export class Http {
   private acquire(exchange: Exchange, headers: RequestHeaders): void {
     const request = new OneRequest(Kind.acquire);
     request.idempotencyKey = headers.getHeader(IDEMPOTENCY_HEADER);
-    this.ofLock(exchange, request);
+    this.submitLockOp(exchange, request);
   }
 
-  /** Handles an op whose lock token is in a header. */
-  private ofClaim(exchange: Exchange, headers: RequestHeaders, kind: number): void {
+  private submitWithLockToken(exchange: Exchange, headers: RequestHeaders, kind: number): void {
     const request = new OneRequest(kind);
     request.lockToken = headers.getHeader(TOKEN_HEADER);
-    this.ofLock(exchange, request);
+    this.submitLockOp(exchange, request);
   }
 
   private release(exchange: Exchange, headers: RequestHeaders): void {
-    if (exchange.query === '') return this.ofClaim(exchange, headers, Kind.release);
+    if (exchange.query === '') return this.submitWithLockToken(exchange, headers, Kind.release);
     const force = readQuery(exchange.query, FORCE_PARAMETERS, exchange.problems);
-    if (force.size === 0) return this.ofClaim(exchange, headers, Kind.release);
+    if (force.size === 0) return this.submitWithLockToken(exchange, headers, Kind.release);
     const request = new OneRequest(Kind.force);
     request.force = force;
-    this.withoutQuery(exchange, request, true);
+    this.readNameAndSubmit(exchange, request);
   }
 
   private get(exchange: Exchange): void {
@@ -258,11 +259,11 @@ export class Http {
   }
 
   private list(exchange: Exchange): void {
-    if (this.isUnrestricted(exchange, false)) submitListing(this.settings, exchange);
+    if (this.passesRestrictions(exchange, Kind.list)) submitListing(this.settings, exchange);
   }
 
-  private top(exchange: Exchange, isHistory: boolean): void {
-    if (this.isUnrestricted(exchange, false)) submitTop(this.settings, exchange, isHistory);
+  private top(exchange: Exchange, { isHistory }: { isHistory: boolean }): void {
+    if (this.passesRestrictions(exchange, Kind.list)) submitTop(this.settings, exchange, isHistory);
   }
 
   private historyOf(exchange: Exchange): void {
@@ -270,27 +271,33 @@ export class Http {
     if (name !== undefined) serveHistory(this.settings, exchange, Buffer.from(name));
   }
 
-  private ofLock(exchange: Exchange, request: OneRequest): void {
+  /** For an op on the lock in the path that has no query parameters. */
+  private submitLockOp(exchange: Exchange, request: OneRequest): void {
     if (exchange.query !== '') readQuery(exchange.query, [], exchange.problems);
-    this.withoutQuery(exchange, request, true);
+    this.readNameAndSubmit(exchange, request);
   }
 
-  private ofSession(exchange: Exchange, kind: number): void {
+  private submitWithSessionId(exchange: Exchange, kind: number): void {
     const id = percentDecode(exchange.path.slice(SESSIONS.length), false);
     const request = new OneRequest(kind);
     request.session = id?.toString() ?? '';
-    this.one(exchange, request);
+    this.submitSessionOp(exchange, request);
   }
 
-  private one(exchange: Exchange, request: OneRequest): void {
+  private submitSessionOp(exchange: Exchange, request: OneRequest): void {
     readQuery(exchange.query, [], exchange.problems);
-    this.withoutQuery(exchange, request, false);
+    if (exchange.problems.length > 0) exchange.malformed();
+    else this.readBodyAndSubmit(exchange, request);
   }
 
-  private withoutQuery(exchange: Exchange, request: OneRequest, hasName: boolean): void {
+  /** The query must have been read, because its problems are reported first. */
+  private readNameAndSubmit(exchange: Exchange, request: OneRequest): void {
     if (exchange.problems.length > 0) return exchange.malformed();
-    if (hasName) request.name = nameOf(exchange);
-    if (hasName && request.name === undefined) return;
+    request.name = nameOf(exchange);
+    if (request.name !== undefined) this.readBodyAndSubmit(exchange, request);
+  }
+
+  private readBodyAndSubmit(exchange: Exchange, request: OneRequest): void {
     exchange.readBytes(LIMITS.bodyBytesMax, (body) => this.submit(exchange, request, body));
   }
 
@@ -304,13 +311,13 @@ export class Http {
     if (exchange.problems.length > 0) return exchange.malformed();
     exchange.readBody(LIMITS.batchBytesMax, (fields) => {
       const mayBeStale = this.settings.staleRequests.mayHaveWaited(this.settings.clock.now());
-      if (this.isUnrestricted(exchange, mayBeStale, Kind.acquire))
+      if (this.passesRestrictions(exchange, Kind.acquire, mayBeStale))
         submitBatch(this.settings, exchange, fields);
     });
   }
 
   /** Applies a stall or a stop to a listing or batch as a whole. If false, it has been rejected. */
-  private isUnrestricted(exchange: Exchange, mayBeStale: boolean, kind: number = Kind.list): boolean {
+  private passesRestrictions(exchange: Exchange, kind: number, mayBeStale = false): boolean {
     const restriction = this.settings.gate.restrictionOf(mayBeStale);
     if (restriction === undefined || restriction.allows(kind)) return true;
     exchange.reject(restriction);

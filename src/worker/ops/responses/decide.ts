@@ -47,19 +47,19 @@ let explained = { why: '', bytes: new Uint8Array(0) };
 /** Offset in the response of the `expiresInMs` to be filled in; 0: there is none. */
 let timeAt = 0;
 
-/**
- * Decides `op` on its slot, and adds its effects and responses to `notifications.round`.
- * Returns true when an effect was written.
- */
-export function decide(slot: Slot, op: Op, now: number, notifications: NotificationWriter): boolean {
+/** `changed`: an effect was written. `slot_full`: none was, and the op was rejected because its slot has no space. */
+export type Decided = 'changed' | 'unchanged' | 'slot_full';
+
+/** Decides `op` on its slot, and adds its effects and responses to `notifications.round`. */
+export function decide(slot: Slot, op: Op, now: number, notifications: NotificationWriter): Decided {
   if (op.kind === Kind.watch) {
     notifications.watches.add(slot, op);
-    return false;
+    return 'unchanged';
   }
   // A cancel without a token ends a watch.
   if (op.kind === Kind.cancel && op.tokenLength === 0) {
     cancelWatch(slot, op, now, notifications);
-    return false;
+    return 'unchanged';
   }
   const { round } = notifications;
   notifications.now = now;
@@ -76,7 +76,7 @@ export function decide(slot: Slot, op: Op, now: number, notifications: Notificat
   if (op.kind === Kind.get && outcome.code === 0 && isWhole) {
     const row = findLock(slot, op.bytes, op.keyAt, op.keyLength, op.hash);
     round.add(op, 0, 0, writeLock(round, response, slot, row, now, withWaiters));
-    return outcome.changed;
+    return decidedOf(outcome);
   }
   let flags: number;
   if (op.kind === Kind.acquire) count(op, notifications.activity);
@@ -91,7 +91,13 @@ export function decide(slot: Slot, op: Op, now: number, notifications: Notificat
   if (flags & ResponseFlag.promisesClaim)
     round.setClaim(i, row, fencingToken, ttlMs, slot.claims.promisedUntil(row));
   else round.setRow(i, row, fencingToken, start + timeAt);
-  return outcome.changed;
+  return decidedOf(outcome);
+}
+
+function decidedOf({ changed, code }: Outcome): Decided {
+  if (changed) return 'changed';
+  // The lock rules have no other reason for this code.
+  return code === CODES.overloaded.wire ? 'slot_full' : 'unchanged';
 }
 
 /** Counts an acquire for the lists of busy locks. Retries and other rejections don't count. */
