@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { MUTATIONS } from '../sim/mutations/mutations.ts';
+import { storyMutations } from '../sim/mutations/stories.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 
@@ -13,4 +14,8 @@ test.each(MUTATIONS)('the mutation "$name" still fits the code', ({ file, find, 
     expect(text.split(edit.find).length - 1).toBe(1);
     expect(edit.replace).not.toBe(edit.find);
   }
+});
+
+test('every story names a mutation that exists', () => {
+  expect(storyMutations()).not.toEqual([]);
 });

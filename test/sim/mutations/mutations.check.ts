@@ -4,6 +4,7 @@
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { MUTATIONS } from './mutations.ts';
+import { storyMutations } from './stories.ts';
 import { SEED_MS, Workshop } from './workshop.ts';
 
 const BUILD_MS = 120_000;
@@ -35,5 +36,13 @@ for (const mutation of MUTATIONS) {
       if ('violates' in mutation) expect(contract ?? 'no violated contract').toContain(mutation.violates);
     },
     BUILD_MS + ('tests' in mutation ? TESTS_MS : mutation.seeds * SEED_MS),
+  );
+}
+
+for (const mutation of storyMutations()) {
+  test(
+    `the story ${mutation.tests} fails if ${mutation.name}`,
+    async () => expect((await workshop.try(mutation)).rules).not.toEqual([]),
+    TESTS_MS,
   );
 }
