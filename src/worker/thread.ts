@@ -84,7 +84,7 @@ async function changeShards({ shards, removed, targets }: WorkerShards): Promise
   for (const shard of shards.slice(stores.length)) {
     worker?.addShard(open(shard));
   }
-  worker?.setHomes(targets);
+  worker?.setShardTargets(targets);
   await Promise.all(removed.map(remove));
 }
 

@@ -159,7 +159,7 @@ const RELOADS: Record<string, (rig: WorkerRig, a: RigWorker) => Promise<RigWorke
   handover: (rig, a) => successorOf(rig, () => a.worker.setReachable(false)),
   async move(rig, a) {
     const shards = rig.stores.map(({ name }, weight) => ({ name, weight }));
-    a.worker.setHomes({ shards, movesPerSecond: 1_000 });
+    a.worker.setShardTargets({ shards, movesPerSecond: 1_000 });
     const hasMoved = () => allSlots().every((slot) => rig.stores[1].get(slotKey(slot)) !== undefined);
     expect(await rig.until(hasMoved, 10_000, 10)).toBe(true);
     return a;

@@ -10,13 +10,18 @@ import type { ShardSettings } from '../../src/platform/config/shards.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
 import { openCluster } from '../../src/storage/slots/bootstrap.ts';
 import { parseHashKey } from '../../src/storage/slots/hash.ts';
-import type { HomeTargets } from '../../src/storage/slots/home-plan.ts';
+import type { ShardTargets } from '../../src/storage/slots/target-shards.ts';
 import { openPlaces } from '../../src/storage/slots/place-bootstrap.ts';
 import { placeOf, Places } from '../../src/storage/slots/places.ts';
 import type { ShardPosition } from '../../src/storage/slots/positions.ts';
 import { type ClusterRecord, USAGE_PREFIX } from '../../src/storage/slots/records.ts';
 import { shardOf } from '../../src/storage/slots/rendezvous.ts';
-import { homeShards, type ShardsPlan, targetsOf, weightsOf } from '../../src/storage/slots/shards-plan.ts';
+import {
+  weightedShards,
+  type ShardsPlan,
+  targetsOf,
+  weightsOf,
+} from '../../src/storage/slots/shards-plan.ts';
 import { prefixEnd, type ShardStore } from '../../src/storage/store.ts';
 import { Callers } from './features/callers.ts';
 import type { SentFrame, Transport, Way } from './actors/client.ts';
@@ -162,7 +167,7 @@ export class Cluster {
   private placeRecords: ClusterRecord['places'];
   private identity: ChainIdentity = { cluster: '', secret: '' };
   /** The target assignment of slots to stores. */
-  private targets: HomeTargets;
+  private targets: ShardTargets;
   /** By machine: the position files in its data folder. */
   private readonly positions: Map<string, ShardPosition>[] = [];
   private incarnations = 0;
@@ -395,7 +400,7 @@ export class Cluster {
   /** An operator changes the weights of the stores. The processes learn of it at different times. */
   reweigh(weights: readonly number[], movesPerSecond: number): void {
     const shards = this.stores.map(({ name }, i) => this.settingsOf(name, weights[i]));
-    this.targets = { shards: homeShards(shards, this.plan.places), movesPerSecond };
+    this.targets = { shards: weightedShards(shards, this.plan.places), movesPerSecond };
     this.scheduler.note(`weights ${weights.join()} at ${movesPerSecond} slots/s`);
     for (const process of this.processes) this.setTargets(process);
   }
@@ -415,7 +420,7 @@ export class Cluster {
       this.random.between(0, PROPAGATION_MS_MAX),
       `${process.id} receives new weights`,
       () => {
-        if (process.alive && targets === this.targets) process.setHomes(targets);
+        if (process.alive && targets === this.targets) process.setShardTargets(targets);
       },
     );
   }

@@ -17,7 +17,7 @@ import { LIMITS } from '../../src/platform/limits.ts';
 import { type EvictionCause, WorkerCounters } from '../../src/platform/metrics/counters.ts';
 import type { ProcessMemory } from '../../src/platform/resources/process-memory.ts';
 import type { LeaseKeeper } from '../../src/storage/store.ts';
-import type { HomeTargets } from '../../src/storage/slots/home-plan.ts';
+import type { ShardTargets } from '../../src/storage/slots/target-shards.ts';
 import type { ShardPosition } from '../../src/storage/slots/positions.ts';
 import type { Layout } from '../../src/storage/slots/processes/layout.ts';
 import type { ShardsPlan } from '../../src/storage/slots/shards-plan.ts';
@@ -186,7 +186,7 @@ export class SimProcess implements Station {
           if (this.serves(store)) served.push(connection);
           worker.addShard(connection);
         }
-        worker.setHomes(targets);
+        worker.setShardTargets(targets);
         for (const name of removed) {
           const connection = connections.findLast((one) => one.name === name)!;
           if (this.options.replacesStores && served.includes(connection))
@@ -239,8 +239,8 @@ export class SimProcess implements Station {
   }
 
   /** Sends the workers the target assignment of slots to stores. */
-  setHomes(targets: HomeTargets): void {
-    this.postToAll('receives new homes', (worker) => worker.setHomes(targets));
+  setShardTargets(targets: ShardTargets): void {
+    this.postToAll('receives new homes', (worker) => worker.setShardTargets(targets));
   }
 
   /** Makes this process suspect another one without any evidence. Without a cause, that suspicion ends. */

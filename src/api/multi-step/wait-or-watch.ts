@@ -21,7 +21,7 @@ type ClientState = 'wanted' | 'silent' | Ending;
 type Registration = 'never' | 'earlier attempt' | 'latest attempt';
 
 /** Acts on the request on behalf of its client. */
-interface Owner {
+interface Tracker {
   end(request: WaitOrWatch, why: Ending): void;
   setSilent(request: WaitOrWatch, isSilent: boolean): void;
 }
@@ -72,14 +72,14 @@ export class WaitOrWatch implements OpenRequest {
   cancelId = 0;
   cancelSentAt = 0;
 
-  private readonly owner: Owner;
+  private readonly tracker: Tracker;
   private readonly madeToken: boolean;
   private readonly isInSession: boolean;
   private record = '';
   private revision = -1;
 
-  constructor(owner: Owner, op: Op, requestTimeoutMs: number) {
-    this.owner = owner;
+  constructor(tracker: Tracker, op: Op, requestTimeoutMs: number) {
+    this.tracker = tracker;
     this.kind = op.kind;
     this.receivedAt = op.receivedAt;
     this.wantedAt = op.receivedAt;
@@ -111,15 +111,15 @@ export class WaitOrWatch implements OpenRequest {
   }
 
   setSilent(isSilent: boolean): void {
-    this.owner.setSilent(this, isSilent);
+    this.tracker.setSilent(this, isSilent);
   }
 
   cancel(): void {
-    this.owner.end(this, 'cancelled');
+    this.tracker.end(this, 'cancelled');
   }
 
   leave(): void {
-    this.owner.end(this, 'gone');
+    this.tracker.end(this, 'gone');
   }
 
   /** Stores the op, with slot and hash, so that it can be sent again. */

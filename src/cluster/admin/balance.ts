@@ -3,7 +3,7 @@ import { shardDraw } from '../../storage/slots/rendezvous.ts';
 
 const WEIGHT = 100;
 const WEIGHT_MAX = 1_000;
-const ROUNDS = 60;
+const PASSES = 60;
 
 /**
  * @param names the shards that should get slots
@@ -18,7 +18,7 @@ export function balancedWeights(names: readonly string[], loads: readonly number
   let best = weights;
   let least = Infinity;
   if (share === 0) return best;
-  for (let round = 0; round < ROUNDS; round++) {
+  for (let pass = 0; pass < PASSES; pass++) {
     const sums = sharesOf(draws, weights, loads);
     const most = Math.max(...sums);
     if (most < least) [least, best] = [most, weights];

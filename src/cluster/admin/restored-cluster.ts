@@ -109,14 +109,14 @@ async function settleMoves(place: readonly Halted[], slots: readonly number[]): 
       const epoch = Math.max(record?.epoch ?? 0, move?.epoch ?? 0);
       return { name: store.name, writer, state: record ?? frozen, epoch };
     });
-    const [home, ...others] = copies.sort((a, b) => (b.state?.epoch ?? 0) - (a.state?.epoch ?? 0));
+    const [kept, ...others] = copies.sort((a, b) => (b.state?.epoch ?? 0) - (a.state?.epoch ?? 0));
     const newest = Math.max(...copies.map((copy) => copy.epoch));
     const outdated = others.filter(({ state }) => state !== undefined);
-    if (home.state?.epoch === newest && outdated.length === 0) continue;
+    if (kept.state?.epoch === newest && outdated.length === 0) continue;
     const epoch = newest + 1;
-    const value = encodeRecord({ ...(home.state ?? NEW_SLOT), epoch });
-    await home.writer.add([{ put: slotKey(slot), value }, { delete: movedKey(slot) }]);
-    for (const { writer } of outdated) await writer.add(leaving({ slot, home: home.name, epoch }));
+    const value = encodeRecord({ ...(kept.state ?? NEW_SLOT), epoch });
+    await kept.writer.add([{ put: slotKey(slot), value }, { delete: movedKey(slot) }]);
+    for (const { writer } of outdated) await writer.add(leaving({ slot, shard: kept.name, epoch }));
   }
   for (const { writer } of place) await writer.flush();
 }

@@ -134,7 +134,7 @@ export async function raiseShard(
   for (let at = 0; at < slots.length; at += SLOTS_PER_READ) {
     const some = slots.slice(at, at + SLOTS_PER_READ);
     for (const location of await locate(store, others, some)) {
-      if (location.home === store.name) here.push(location);
+      if (location.shard === store.name) here.push(location);
       // A lost shard needs a move record for every slot that is elsewhere. Otherwise an older, unfinished
       // move into the shard could still be finished. A restored shard needs one where such a move is known.
       else if (isLost || location.isArriving || location.record !== undefined)
@@ -168,13 +168,13 @@ async function undoForgottenMoves(
     const rest = others.filter((other) => other !== target);
     for (const { slot, epoch, modRevision } of begun) {
       const [known] = await locateSlots(store, rest, [slot]);
-      if (known.epoch >= epoch || rest.some(({ name }) => name === known.home)) continue;
+      if (known.epoch >= epoch || rest.some(({ name }) => name === known.shard)) continue;
       const { succeeded } = await target.txn({
         compares: [
           { key: movedKey(slot), modRevision },
           { key: slotKey(slot), modRevision: 0 },
         ],
-        changes: leaving({ slot, home: store.name, epoch: epoch + 1 }),
+        changes: leaving({ slot, shard: store.name, epoch: epoch + 1 }),
       });
       if (!succeeded) throw new ShardChanged(`slot ${slot} is just moving to shard ${target.name}`);
     }
@@ -195,8 +195,8 @@ export async function markRestore(
 }
 
 /** The changes that record again that a slot has left the shard. It moved after the copy was made. */
-export function leaving({ slot, home, epoch }: Pick<SlotLocation, 'slot' | 'home' | 'epoch'>): Change[] {
-  const moved: MovedRecord = { epoch, shard: home, term: '', checkpoint: null, pending: false };
+export function leaving({ slot, shard, epoch }: Pick<SlotLocation, 'slot' | 'shard' | 'epoch'>): Change[] {
+  const moved: MovedRecord = { epoch, shard, term: '', checkpoint: null, pending: false };
   const checkpoints = checkpointsOfSlot(slot);
   return [
     { delete: slotKey(slot) },

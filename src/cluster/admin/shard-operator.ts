@@ -36,7 +36,7 @@ import { describePredecessor, readMembership } from '../../storage/slots/members
 import { checkClock, ClockTooFarAhead } from '../../storage/slots/restore-mark.ts';
 import {
   areSameWeights,
-  homeShards,
+  weightedShards,
   type ShardsPlan,
   weightIn,
   weightsInEffect,
@@ -54,8 +54,8 @@ import { ShardChanged } from './packed-writer.ts';
 import { restartWarnings, type ShardList } from './shard-list.ts';
 import {
   countOf,
-  type Homes,
-  homesOf,
+  type SlotShards,
+  slotShardsOf,
   obstacles,
   type PlannedMoves,
   plannedMoves,
@@ -71,7 +71,7 @@ const LOAD_MEASURED_MS = 5_000;
  * How long an admin command waits for the location of every slot to be known. After a start, slots get
  * owners within 6 s.
  */
-const HOMES_KNOWN_MS = 8_000;
+const SLOT_SHARDS_KNOWN_MS = 8_000;
 
 /** The operator's request can't be carried out. */
 export class OperatorRejection extends Error {
@@ -84,7 +84,7 @@ export class OperatorRejection extends Error {
   }
 }
 
-const HOMES_POLL_MS = 50;
+const SLOT_SHARDS_POLL_MS = 50;
 
 export interface OperatorDependencies {
   /** The cluster's id. */
@@ -169,13 +169,14 @@ export class ShardOperator {
   async status(isBrief: boolean): Promise<ShardsReport> {
     const { cluster, list, routing } = this.dependencies;
     const { plan, current } = list;
-    const homes = homesOf(list, routing);
-    const moves = plan.version === 0 ? [] : plannedMoves(homes, homeShards(plan.shards, plan.places));
+    const slotShards = slotShardsOf(list, routing);
+    const moves =
+      plan.version === 0 ? [] : plannedMoves(slotShards, weightedShards(plan.shards, plan.places));
     // While another process moves a slot, this process briefly sees it in no shard.
-    const unknown = plan.version === 0 ? 0 : countOf(homes, undefined);
+    const unknown = plan.version === 0 ? 0 : countOf(slotShards, undefined);
     const slotsToMove = unknown + sum(moves, ({ slots }) => slots);
     const shards = current.map(({ name, engine, weight }): ShardReport => {
-      return { name, engine, weight, slots: countOf(homes, name) };
+      return { name, engine, weight, slots: countOf(slotShards, name) };
     });
     const { version, at, by, paused, movesPerSecond } = plan;
     return {
@@ -186,7 +187,7 @@ export class ShardOperator {
       paused,
       movesPerSecond,
       slotsToMove,
-      slotsInChange: slotsToMove === 0 ? 0 : Math.max(slotsToMove, slotsChangedBy(plan, homes)),
+      slotsInChange: slotsToMove === 0 ? 0 : Math.max(slotsToMove, slotsChangedBy(plan, slotShards)),
       obstacles: slotsToMove === 0 ? [] : await this.obstacles(plan.shards),
       shards: isBrief ? shards : await this.withLoads(shards),
       unowned: routing.unowned.groups,
@@ -201,9 +202,9 @@ export class ShardOperator {
     this.checkKept(file);
     const known = list.current;
     const loads = await this.withStores(known, (stores) => this.loadsOf(stores));
-    const homes = await this.knownHomes(file);
-    this.checkRemoved(file.shards, homes);
-    const moves = plannedMoves(homes, homeShards(file.shards, list.plan.places), loads);
+    const slotShards = await this.knownSlotShards(file);
+    this.checkRemoved(file.shards, slotShards);
+    const moves = plannedMoves(slotShards, weightedShards(file.shards, list.plan.places), loads);
     const slotsToMove = sum(moves, ({ slots }) => slots);
     const expectedMs = Math.ceil((slotsToMove * 1_000) / movesPerSecond);
     const all = await this.obstacles(known);
@@ -255,7 +256,7 @@ export class ShardOperator {
     const { list, routing } = this.dependencies;
     const before = await this.planAt(version);
     this.checkKept(file);
-    this.checkRemoved(file.shards, await this.knownHomes(file));
+    this.checkRemoved(file.shards, await this.knownSlotShards(file));
     const old = [...routing.map.living()].find(({ info }) => info.supportsMoves !== true);
     if (old !== undefined) {
       const { address, version: its } = old.info;
@@ -347,13 +348,13 @@ export class ShardOperator {
     if (stored !== undefined) list.follow(stored);
     const { version, paused, shards, places } = list.plan;
     if (version === 0 || paused) return false;
-    const homes = new Map<number, string>();
+    const slotShards = new Map<number, string>();
     for (const store of others)
       if ((await store.get(HALTED_KEY)) === undefined)
         await eachEntry(store, SLOT_PREFIX, { keysOnly: true }, ({ key }) => {
-          homes.set(Number(key.slice(SLOT_PREFIX.length)), store.name);
+          slotShards.set(Number(key.slice(SLOT_PREFIX.length)), store.name);
         });
-    if (plannedMoves(homes, homeShards(shards, places)).length === 0) return false;
+    if (plannedMoves(slotShards, weightedShards(shards, places)).length === 0) return false;
     await this.setPaused(true, 'holdfast shards restored');
     return true;
   }
@@ -436,23 +437,24 @@ export class ShardOperator {
    * them, and a slot that another process is moving disappears for a moment. A file that only adds shards
    * is accepted even if some slots stay unknown, because those slots may be in the added shards.
    */
-  private async knownHomes({ shards }: ShardsFile): Promise<Homes> {
+  private async knownSlotShards({ shards }: ShardsFile): Promise<SlotShards> {
     const { list, routing, clock } = this.dependencies;
     const kept = list.current.filter(({ name }) => shards.some((shard) => shard.name === name));
     const onlyAdds = kept.length === list.current.length && shards.length > kept.length;
-    const until = clock.now() + HOMES_KNOWN_MS;
-    const homes = new Map<number, string | undefined>();
+    const until = clock.now() + SLOT_SHARDS_KNOWN_MS;
+    const slotShards = new Map<number, string | undefined>();
     for (;;) {
-      for (const [slot, home] of homesOf(list, routing)) homes.set(slot, home ?? homes.get(slot));
-      const unknown = countOf(homes, undefined);
+      for (const [slot, itsShard] of slotShardsOf(list, routing))
+        slotShards.set(slot, itsShard ?? slotShards.get(slot));
+      const unknown = countOf(slotShards, undefined);
       const isLate = clock.now() >= until;
-      if (unknown === 0 || (isLate && onlyAdds)) return homes;
+      if (unknown === 0 || (isLate && onlyAdds)) return slotShards;
       if (isLate)
         throw new OperatorRejection(
           'shard_unavailable',
-          `${unknown} of the ${homes.size} slots have no owner yet, so their shards are unknown: try again when all shards are up`,
+          `${unknown} of the ${slotShards.size} slots have no owner yet, so their shards are unknown: try again when all shards are up`,
         );
-      await sleep(clock, HOMES_POLL_MS);
+      await sleep(clock, SLOT_SHARDS_POLL_MS);
     }
   }
 
@@ -484,11 +486,11 @@ export class ShardOperator {
     }
   }
 
-  private checkRemoved(wanted: readonly ShardSettings[], homes: Homes): void {
+  private checkRemoved(wanted: readonly ShardSettings[], slotShards: SlotShards): void {
     const { plan, current } = this.dependencies.list;
     for (const { name, weight } of current) {
       if (wanted.some((shard) => shard.name === name)) continue;
-      const slots = countOf(homes, name);
+      const slots = countOf(slotShards, name);
       if (slots > 0) throw notEmpty(name, slots);
       if (weight > 0 && plan.version > 0 && !plan.paused)
         throw rejected(
@@ -500,7 +502,7 @@ export class ShardOperator {
   /** The last moves out of a shard stay pending for a moment after their slots have arrived. */
   private async checkUnneeded(removed: ShardStore, kept: readonly ShardStore[]): Promise<void> {
     const { clock } = this.dependencies;
-    const until = clock.now() + HOMES_KNOWN_MS;
+    const until = clock.now() + SLOT_SHARDS_KNOWN_MS;
     for (;;) {
       const slots = await slotsThatNeed(removed, kept);
       if (slots === 0) return;

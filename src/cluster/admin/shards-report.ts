@@ -2,11 +2,11 @@
 import type { ShardSettings } from '../../platform/config/shards.ts';
 import type { Routing } from '../routing/routing.ts';
 import { isSharedShard } from '../../storage/engines.ts';
-import { HomePlan, type HomeShard } from '../../storage/slots/home-plan.ts';
+import { TargetShards, type WeightedShard } from '../../storage/slots/target-shards.ts';
 import type { SlotLoad } from '../../storage/slots/load-survey.ts';
 import { isServedIn } from '../../storage/slots/places.ts';
 import { type GatewaysByShard, gatewaysWithout } from '../../storage/slots/processes/gateway-reach.ts';
-import { homeShards, type ShardsPlan, weightIn } from '../../storage/slots/shards-plan.ts';
+import { weightedShards, type ShardsPlan, weightIn } from '../../storage/slots/shards-plan.ts';
 import type { ShardList } from './shard-list.ts';
 
 /** Slots that would move from one shard to another, and what they hold. */
@@ -19,32 +19,32 @@ export interface PlannedMoves {
 }
 
 /** The name of each slot's shard, or undefined if no worker has reported the slot. */
-export type Homes = ReadonlyMap<number, string | undefined>;
+export type SlotShards = ReadonlyMap<number, string | undefined>;
 
-export function homesOf({ names }: ShardList, routing: Routing): Homes {
-  const homes = new Map<number, string | undefined>();
+export function slotShardsOf({ names }: ShardList, routing: Routing): SlotShards {
+  const slotShards = new Map<number, string | undefined>();
   for (let slot = 0; slot < routing.slots; slot++)
-    if (routing.hasSlot(slot)) homes.set(slot, names[routing.shardOf(slot)]);
-  return homes;
+    if (routing.hasSlot(slot)) slotShards.set(slot, names[routing.shardOf(slot)]);
+  return slotShards;
 }
 
-export function countOf(homes: Homes, shard: string | undefined): number {
+export function countOf(slotShards: SlotShards, shard: string | undefined): number {
   let count = 0;
-  for (const home of homes.values()) if (home === shard) count++;
+  for (const itsShard of slotShards.values()) if (itsShard === shard) count++;
   return count;
 }
 
 /** Compares where slots are with where they should be. */
 export function plannedMoves(
-  homes: Homes,
-  shards: readonly HomeShard[],
+  slotShards: SlotShards,
+  shards: readonly WeightedShard[],
   loads: ReadonlyMap<number, SlotLoad> = new Map(),
 ): PlannedMoves[] {
-  const plan = new HomePlan();
+  const plan = new TargetShards();
   plan.update({ shards, movesPerSecond: 1 }, 0);
   const moves = new Map<string, PlannedMoves>();
-  for (const [slot, from] of homes) {
-    const to = plan.homeOf(slot);
+  for (const [slot, from] of slotShards) {
+    const to = plan.shardFor(slot);
     if (from === undefined || from === to) continue;
     const key = `${from} ${to}`;
     const all = moves.get(key) ?? { from, to, slots: 0, locks: 0, bytes: 0 };
@@ -58,15 +58,15 @@ export function plannedMoves(
 }
 
 /** Counts the slots that the last change of weights assigned to another shard. */
-export function slotsChangedBy({ shards, places, before }: ShardsPlan, homes: Homes): number {
-  const [old, current] = [new HomePlan(), new HomePlan()];
+export function slotsChangedBy({ shards, places, before }: ShardsPlan, slotShards: SlotShards): number {
+  const [old, current] = [new TargetShards(), new TargetShards()];
   const oldShards = shards.map((shard) => ({ ...shard, weight: weightIn(before, shard.name) }));
   // A place that was added after that change had no weights, and its slots have not moved.
   const hadWeights = new Set(oldShards.filter(({ weight }) => weight > 0).map(({ place }) => place?.name));
   const known = oldShards.map((shard, i) => (hadWeights.has(shard.place?.name) ? shard : shards[i]));
-  old.update({ shards: homeShards(known, places), movesPerSecond: 1 }, 0);
-  current.update({ shards: homeShards(shards, places), movesPerSecond: 1 }, 0);
-  return [...homes.keys()].filter((slot) => old.homeOf(slot) !== current.homeOf(slot)).length;
+  old.update({ shards: weightedShards(known, places), movesPerSecond: 1 }, 0);
+  current.update({ shards: weightedShards(shards, places), movesPerSecond: 1 }, 0);
+  return [...slotShards.keys()].filter((slot) => old.shardFor(slot) !== current.shardFor(slot)).length;
 }
 
 /** Returns the reasons why slots can't move at the moment, one sentence each. */

@@ -20,9 +20,9 @@ const MOVES_FORGOTTEN = 1_024;
 export interface SlotLocation {
   readonly slot: number;
   /** The shard that has the slot now, or '' if no shard has any record of it. */
-  readonly home: string;
+  readonly shard: string;
   readonly epoch: number;
-  /** The home has the slot's record, or will get it from a pending move. */
+  /** The shard has the slot's record, or will get it from a pending move. */
   readonly isThere: boolean;
   /** Another shard has a pending move into the shard under recovery, which has no record of that move. */
   readonly isArriving: boolean;
@@ -50,7 +50,7 @@ export async function locateSlots(
     stores.map(async (one) => new Map((await getMany(one, keys)).map((entry) => [entry.key, entry]))),
   );
   return slots.map((slot) => {
-    let newest = { home: '', epoch: 0, isThere: false };
+    let newest = { shard: '', epoch: 0, isThere: false };
     const left = found[0].get(movedKey(slot));
     const leftEpoch = left === undefined ? 0 : decodeMovedRecord(left.value).epoch;
     let isArriving = false;
@@ -62,9 +62,9 @@ export async function locateSlots(
       const moved = gone && decodeMovedRecord(gone.value);
       if (moved?.pending && moved.shard === store.name && moved.epoch >= leftEpoch) isArriving = true;
       if (record !== undefined && record.epoch >= newest.epoch)
-        newest = { home: stores[i].name, epoch: record.epoch, isThere: true };
+        newest = { shard: stores[i].name, epoch: record.epoch, isThere: true };
       if (moved !== undefined && moved.epoch > newest.epoch)
-        newest = { home: moved.shard, epoch: moved.epoch, isThere: moved.pending };
+        newest = { shard: moved.shard, epoch: moved.epoch, isThere: moved.pending };
       else if (moved?.epoch === newest.epoch && moved.pending) newest.isThere = true;
     }
     const own = found[0].get(slotKey(slot));
@@ -84,8 +84,8 @@ export async function locateRestoredSlots(
   slots: readonly number[],
 ): Promise<SlotLocation[]> {
   const first = await locateSlots(store, others, slots);
-  const isAstray = ({ home, isThere }: SlotLocation): boolean =>
-    !isThere && home !== '' && home !== store.name;
+  const isAstray = ({ shard, isThere }: SlotLocation): boolean =>
+    !isThere && shard !== '' && shard !== store.name;
   if (!first.some(isAstray)) return first;
   const plan = await readPlan(others);
   const mayHaveThem = new Set<string>();
@@ -94,8 +94,8 @@ export async function locateRestoredSlots(
       mayHaveThem.add(other.name);
   // A slot that was just moving between two other shards is found by the second read.
   return (await locateSlots(store, others, slots)).map((now, i) =>
-    isAstray(now) && now.epoch === first[i].epoch && !mayHaveThem.has(now.home)
-      ? { ...now, home: store.name, epoch: now.epoch + MOVES_FORGOTTEN, record: undefined }
+    isAstray(now) && now.epoch === first[i].epoch && !mayHaveThem.has(now.shard)
+      ? { ...now, shard: store.name, epoch: now.epoch + MOVES_FORGOTTEN, record: undefined }
       : now,
   );
 }
@@ -110,7 +110,7 @@ export async function locateLostSlots(
   slots: readonly number[],
 ): Promise<SlotLocation[]> {
   const first = await locateSlots(store, others, slots, false);
-  const isSomewhere = ({ home, isThere }: SlotLocation): boolean => isThere && home !== store.name;
+  const isSomewhere = ({ shard, isThere }: SlotLocation): boolean => isThere && shard !== store.name;
   const missing = first.filter((location) => !isSomewhere(location)).map(({ slot }) => slot);
   if (missing.length === 0) return first;
   // A slot may have reached its new shard after that shard was read. A second read finds it there, or
@@ -121,10 +121,10 @@ export async function locateLostSlots(
   return first.map((location) => {
     const now = second.get(location.slot);
     if (now === undefined) return location;
-    const hasMoved = now.epoch !== location.epoch || now.home !== location.home;
-    if (isSomewhere(now) || (hasMoved && now.home !== store.name)) return now;
+    const hasMoved = now.epoch !== location.epoch || now.shard !== location.shard;
+    if (isSomewhere(now) || (hasMoved && now.shard !== store.name)) return now;
     // Choose an epoch above any that the lost shard could have used: it had the slot, and may have begun
     // to move it on.
-    return { ...now, home: store.name, epoch: Math.max(1, now.epoch) + 2, record: undefined };
+    return { ...now, shard: store.name, epoch: Math.max(1, now.epoch) + 2, record: undefined };
   });
 }

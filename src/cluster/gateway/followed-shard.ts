@@ -107,13 +107,14 @@ export class FollowedShard {
     return [
       {
         name: REGISTRATION,
-        effect: 'no slots move to the shard, and this gateway may be missing from /v1/cluster and the quotas',
+        consequence:
+          'no slots move to the shard, and this gateway may be missing from /v1/cluster and the quotas',
         pauseMs: LIMITS.gatewayLeaseMs / 3,
         run: () => this.register(),
       },
       {
         name: 'usage_exchange',
-        effect: 'socket quotas are checked against outdated counts',
+        consequence: 'socket quotas are checked against outdated counts',
         pauseMs: LIMITS.usageEveryMs,
         isActive: () => this.carriesUsage && sockets.isNeeded,
         run: async () => {

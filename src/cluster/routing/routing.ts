@@ -174,7 +174,7 @@ export class Routing {
 
   /** Routes an op whose key, connection, id and time are set. The op always gets a response. */
   submit(op: Op): void {
-    this.locator.place(op);
+    this.locator.locate(op);
     this.dispatch(op);
   }
 

@@ -29,7 +29,7 @@ export class SlotLocator {
   }
 
   /** Sets hash and slot. A tag counts only in the name, not in the namespace before it. */
-  place(op: Op): void {
+  locate(op: Op): void {
     this.hash(op);
     const nameAt = op.keyAt + op.namespaceLength;
     const forSlot = slotHash(op.bytes, op.keyAt, op.keyLength, nameAt, op.hash, this.hashKey);
@@ -69,7 +69,7 @@ export class PlaceLocator extends SlotLocator {
     return this.slotFor(bytes, keyAt, keyLength, keyAt + namespaceLength, hash);
   }
 
-  override place(op: Op): void {
+  override locate(op: Op): void {
     this.hash(op);
     op.slot = this.slotFor(op.bytes, op.keyAt, op.keyLength, op.keyAt + op.namespaceLength, op.hash);
   }

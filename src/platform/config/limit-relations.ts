@@ -5,9 +5,9 @@ type Name = keyof typeof LIMITS;
 export type Limits = Readonly<Record<Name, number>>;
 
 /** A limit, or a multiple of one. */
-type Term = Name | readonly [factor: number, Name];
-/** The sum of the terms must not exceed the bound. */
-type Relation = readonly [terms: readonly Term[], bound: Name, reason: string];
+type Addend = Name | readonly [factor: number, Name];
+/** The sum of the addends must not exceed the bound. */
+type Relation = readonly [addends: readonly Addend[], bound: Name, reason: string];
 
 /** In each list, no limit may exceed the next one. */
 const ASCENDING: readonly (readonly Name[])[] = [
@@ -110,8 +110,8 @@ export function validateLimits(limits: Limits): void {
   const orders = ASCENDING.flatMap((names) =>
     names.slice(1).map((bound, i): Relation => [[names[i]], bound, 'they are in ascending order']),
   );
-  const broken = [...orders, ...RELATIONS].flatMap(([terms, bound, reason]) => {
-    const products = terms.map((term) => (typeof term === 'string' ? ([1, term] as const) : term));
+  const broken = [...orders, ...RELATIONS].flatMap(([addends, bound, reason]) => {
+    const products = addends.map((one) => (typeof one === 'string' ? ([1, one] as const) : one));
     const sum = products.reduce((total, [factor, name]) => total + factor * limits[name], 0);
     if (sum <= limits[bound]) return [];
     const formula = products

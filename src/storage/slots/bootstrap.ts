@@ -358,10 +358,10 @@ async function createSlotRecords(
   state: FirstState,
 ): Promise<void> {
   const slots = slotsOf(cluster);
-  const homes = slots.map((slot) => shardOf(slot, cluster.birth));
+  const targets = slots.map((slot) => shardOf(slot, cluster.birth));
   const step = Math.floor((LIMITS.txnOpsMax - 1) / state(0).length);
   for (const store of stores) {
-    const own = slots.filter((_, i) => homes[i] === store.name);
+    const own = slots.filter((_, i) => targets[i] === store.name);
     const creations: Promise<void>[] = [];
     for (let at = 0; at < own.length; at += step)
       creations.push(createSomeSlotRecords(store, own.slice(at, at + step), state));

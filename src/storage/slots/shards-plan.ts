@@ -10,7 +10,7 @@ import { Buffer } from 'node:buffer';
 import type { ShardSettings } from '../../platform/config/shards.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { getMany, type ShardStore } from '../store.ts';
-import type { HomeShard, HomeTargets } from './home-plan.ts';
+import type { WeightedShard, ShardTargets } from './target-shards.ts';
 import { type ClusterRecord, PLAN_KEY } from './records.ts';
 import type { Candidate } from './rendezvous.ts';
 
@@ -99,16 +99,19 @@ export async function storePlan(store: ShardStore, plan: ShardsPlan): Promise<bo
 }
 
 /** Returns the target assignment of slots to shards under this plan. */
-export function targetsOf({ version, shards, places, movesPerSecond, paused }: ShardsPlan): HomeTargets {
+export function targetsOf({ version, shards, places, movesPerSecond, paused }: ShardsPlan): ShardTargets {
   const isMoving = version > 0 && !paused;
   return {
-    shards: homeShards(shards, places),
+    shards: weightedShards(shards, places),
     movesPerSecond: isMoving ? movesPerSecond : 0,
   };
 }
 
 /** Returns the shard settings that determine where slots should be. Slots stay in their place. */
-export function homeShards(shards: readonly ShardSettings[], places: readonly string[] = []): HomeShard[] {
+export function weightedShards(
+  shards: readonly ShardSettings[],
+  places: readonly string[] = [],
+): WeightedShard[] {
   return shards.map(({ name, weight, place }) => {
     return { name, weight, ...(place !== undefined && { place: places.indexOf(place.name) }) };
   });

@@ -10,7 +10,7 @@ import type { MessagePort } from 'node:worker_threads';
 import type { Quota } from '../../platform/config/access/allowances.ts';
 import type { ShardSettings } from '../../platform/config/shards.ts';
 import type { EvictionCause } from '../../platform/metrics/counters.ts';
-import type { HomeTargets } from '../../storage/slots/home-plan.ts';
+import type { ShardTargets } from '../../storage/slots/target-shards.ts';
 import type { TermRecord, TermState } from '../../storage/slots/records.ts';
 import type { ShardsPlan } from '../../storage/slots/shards-plan.ts';
 import type { RejectedRequests } from './rejected.ts';
@@ -95,7 +95,7 @@ export interface WorkerShards {
   readonly shards: readonly ShardSettings[];
   /** Shards that have no slots any more: the worker ends its terms there. */
   readonly removed: readonly string[];
-  readonly targets: HomeTargets;
+  readonly targets: ShardTargets;
 }
 
 /** By name, as in lock/table/usage.ts. */

@@ -13,7 +13,7 @@ import { LIMITS } from '../../platform/limits.ts';
 import type { EvictionCause } from '../../platform/metrics/counters.ts';
 import { TimerDelays } from '../../platform/metrics/event-loop.ts';
 import { Kind, Op } from '../../platform/op.ts';
-import type { HomeTargets } from '../../storage/slots/home-plan.ts';
+import type { ShardTargets } from '../../storage/slots/target-shards.ts';
 import type { ShardStore } from '../../storage/store.ts';
 import type { Buffers } from '../channel/buffers.ts';
 import type { SocketCounts, Emit } from '../channel/messages.ts';
@@ -237,8 +237,8 @@ export class WorkerLoop {
   }
 
   /** Sets the target assignment of slots to shards. */
-  setHomes(targets: HomeTargets): void {
-    this.host.homes.update(targets, this.clock.now());
+  setShardTargets(targets: ShardTargets): void {
+    this.host.targetShards.update(targets, this.clock.now());
     for (const shard of this.shards) shard.moves.reset();
     this.endRest();
   }

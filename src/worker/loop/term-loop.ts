@@ -59,7 +59,7 @@ interface Host extends WorkerWith<'clock' | 'process' | 'worker' | 'broadcast'> 
 
 const WORKERS_POLL_MS = 20;
 const HEARTBEAT_POLL_MS = 20;
-const POSITION_EFFECT = 'a restore of the shard while no process runs could go unnoticed';
+const POSITION_CONSEQUENCE = 'a restore of the shard while no process runs could go unnoticed';
 
 export class TermLoop {
   private readonly shard: Shard;
@@ -76,7 +76,7 @@ export class TermLoop {
     this.shard = shard;
     this.host = host;
     this.pause = new Pause(host.clock);
-    this.position = new TaskHealth('position', POSITION_EFFECT, host.clock, shard.report);
+    this.position = new TaskHealth('position', POSITION_CONSEQUENCE, host.clock, shard.report);
   }
 
   get isStopped(): boolean {

@@ -1,7 +1,7 @@
 /** The settings and objects that all shards of one worker share. */
 import type { Clock } from '../../platform/clock.ts';
 import type { EvictionCause, WorkerCounters } from '../../platform/metrics/counters.ts';
-import { HomePlan } from '../../storage/slots/home-plan.ts';
+import { TargetShards } from '../../storage/slots/target-shards.ts';
 import { Buffers } from '../channel/buffers.ts';
 import type { ProcessIdentity, Emit } from '../channel/messages.ts';
 import { Rejected } from '../channel/rejected.ts';
@@ -43,7 +43,7 @@ export class WorkerHost<Shard extends RegisteredShard & TtlShard> {
   readonly budget: BackgroundBudget;
   readonly memorySpace: MemorySpace;
   readonly largeStates = new StateAdmission();
-  readonly homes = new HomePlan();
+  readonly targetShards = new TargetShards();
   newestPlan: RepairHost['newestPlan'];
   readonly ttls: WorkerTtls;
   /** Requests that were rejected with `lock_held`; undefined: there is no audit trail. */

@@ -46,7 +46,7 @@ const BACKGROUND_TASKS: readonly ((inputs: TaskInputs) => BackgroundTask)[] = [
     const compactor = new Compactor(shard.store, host.clock, (ms) => shard.report.compactionLagSeen(ms));
     return {
       name: 'compaction',
-      effect: 'the history of etcd is not compacted, so its database grows',
+      consequence: 'the history of etcd is not compacted, so its database grows',
       isActive: isOldest,
       onInactive: () => compactor.forgetLag(),
       isDue: (sinceMs) => sinceMs > LIMITS.compactEveryMs,
@@ -57,7 +57,7 @@ const BACKGROUND_TASKS: readonly ((inputs: TaskInputs) => BackgroundTask)[] = [
     const janitor = new Janitor(shard.store, host.clock);
     return {
       name: 'cleanup',
-      effect: 'old journals and checkpoints are not deleted, so the store grows',
+      consequence: 'old journals and checkpoints are not deleted, so the store grows',
       isActive: isOldest,
       isDue: (sinceMs, hasFailed) =>
         shard.inheritedLeft === 0 &&
@@ -67,7 +67,7 @@ const BACKGROUND_TASKS: readonly ((inputs: TaskInputs) => BackgroundTask)[] = [
   },
   ({ shard, host, view, space }) => ({
     name: 'size_check',
-    effect: 'the size of the store is unknown, so it can fill up without a warning',
+    consequence: 'the size of the store is unknown, so it can fill up without a warning',
     // An owner reads the status itself, which also checks its connection while it is idle.
     isActive: () => !view.isFed || shard.ownedSlots.size > 0,
     isDue: (sinceMs) => sinceMs > space.checkEveryMs || space.needsCheck,
@@ -81,24 +81,24 @@ const BACKGROUND_TASKS: readonly ((inputs: TaskInputs) => BackgroundTask)[] = [
   }),
   ({ shard: { store }, view }) => ({
     name: 'watch',
-    effect: 'changes of slot owners are noticed late, so handovers are slow',
+    consequence: 'changes of slot owners are noticed late, so handovers are slow',
     isActive: () => !view.isFed,
     run: () => (store.watchFailure === undefined ? Promise.resolve() : Promise.reject(store.watchFailure)),
   }),
   ({ shard, host, view, isOldest }) => ({
     name: 'moves',
-    effect: 'moves of slots to other shards are not finished',
+    consequence: 'moves of slots to other shards are not finished',
     run: () => new MoveFinisher(shard.store, view, host).finish(isOldest()),
   }),
   ({ planRepair }) => ({
     name: 'plan_repair',
-    effect: 'the shard lacks the last change of the shards, so a restarted process may miss it',
+    consequence: 'the shard lacks the last change of the shards, so a restarted process may miss it',
     isActive: () => planRepair.isNeeded,
     run: () => planRepair.run(),
   }),
   ({ ttls }) => ({
     name: 'ttl_records',
-    effect: 'the longest TTLs are not recorded',
+    consequence: 'the longest TTLs are not recorded',
     run: () => ttls.keep(),
   }),
   ({ shard, view, isOldest }) => {
@@ -106,7 +106,7 @@ const BACKGROUND_TASKS: readonly ((inputs: TaskInputs) => BackgroundTask)[] = [
     const owners = () => regionOfOwners(view.records.values(), shard.living);
     return {
       name: 'leader_check',
-      effect: 'the leader of etcd is not moved to the region of the slots',
+      consequence: 'the leader of etcd is not moved to the region of the slots',
       isActive: () => shard.regions.length > 1 && isOldest() && owners() !== undefined,
       onInactive: () => shard.report.leaderSeen(0, false),
       isDue: (sinceMs) => sinceMs >= LEADER_CHECK_MS,
@@ -115,14 +115,14 @@ const BACKGROUND_TASKS: readonly ((inputs: TaskInputs) => BackgroundTask)[] = [
   },
   ({ shard, host }) => ({
     name: 'usage_exchange',
-    effect: 'quotas are checked against outdated counts of other processes',
+    consequence: 'quotas are checked against outdated counts of other processes',
     isActive: () => host.usage.isActiveIn(shard),
     pauseMs: LIMITS.usageEveryMs,
     run: () => host.usage.exchange(shard),
   }),
   ({ shard: { store, report }, host }) => ({
     name: 'leader_links',
-    effect: 'the leader of etcd stays on a machine that loses packets, so all commits are slow',
+    consequence: 'the leader of etcd stays on a machine that loses packets, so all commits are slow',
     isActive: () => host.worker === 0 && store.leaderLinks?.areSuspect === true,
     pauseMs: LIMITS.lostWriteMs,
     run: async () => {

@@ -12,7 +12,7 @@ export interface BackgroundTask {
   /** A label value of holdfast_background_task_failing, so it must not change. */
   readonly name: string;
   /** What goes wrong while the task fails, for the log. */
-  readonly effect: string;
+  readonly consequence: string;
   /** Whether this worker is responsible for the task now. Default: always. */
   isActive?(): boolean;
   onInactive?(): void;
@@ -40,7 +40,7 @@ export class Scheduler {
   constructor(tasks: readonly BackgroundTask[], clock: Clock, report: TaskReport) {
     this.clock = clock;
     for (const task of tasks) {
-      const health = new TaskHealth(task.name, task.effect, clock, report);
+      const health = new TaskHealth(task.name, task.consequence, clock, report);
       this.entries.set(task.name, { task, health, startedAt: -Infinity });
     }
   }

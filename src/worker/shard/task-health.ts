@@ -17,15 +17,15 @@ export type TaskReport = Pick<ShardReport, 'log' | 'setFailing'>;
 
 export class TaskHealth {
   private readonly task: string;
-  private readonly effect: string;
+  private readonly consequence: string;
   private readonly clock: Clock;
   private readonly report: TaskReport;
   private streak:
     { failures: number; readonly since: number; loggedAt?: number; advice?: string | undefined } | undefined;
 
-  constructor(task: string, effect: string, clock: Clock, report: TaskReport) {
+  constructor(task: string, consequence: string, clock: Clock, report: TaskReport) {
     this.task = task;
-    this.effect = effect;
+    this.consequence = consequence;
     this.clock = clock;
     this.report = report;
     report.setFailing(task, false);
@@ -47,9 +47,14 @@ export class TaskHealth {
     streak.loggedAt = now;
     streak.advice = advice;
     this.report.setFailing(task, true);
-    this.report.log('warn', advice ?? `the background task ${task} keeps failing: ${this.effect}`, cause, {
-      task,
-    });
+    this.report.log(
+      'warn',
+      advice ?? `the background task ${task} keeps failing: ${this.consequence}`,
+      cause,
+      {
+        task,
+      },
+    );
   }
 
   succeeded(): void {

@@ -4,7 +4,7 @@ import { type Clock, sleep } from '../../../src/platform/clock.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { WorkerCounters } from '../../../src/platform/metrics/counters.ts';
 import { OpResponse, readResponse } from '../../../src/protocol/binary/response.ts';
-import type { HomeTargets } from '../../../src/storage/slots/home-plan.ts';
+import type { ShardTargets } from '../../../src/storage/slots/target-shards.ts';
 import type { ShardPosition } from '../../../src/storage/slots/positions.ts';
 import type { WorkerMessage } from '../../../src/worker/channel/messages.ts';
 import { BatchBytes, recordBytes, writeRecord } from '../../../src/worker/channel/op-record.ts';
@@ -32,7 +32,7 @@ export class RecoveryRig {
   readonly violations: string[] = [];
   private readonly machine: SimClock;
   private process: { domain: Domain; worker: WorkerLoop } | undefined;
-  private targets: HomeTargets = { shards: SHARDS, movesPerSecond: 0 };
+  private targets: ShardTargets = { shards: SHARDS, movesPerSecond: 0 };
   private seen = 0;
   private readonly sent: { slot: number; at: number }[] = [];
   /** The last grant of each slot's only lock. `at` is when its request was sent. */
@@ -87,7 +87,7 @@ export class RecoveryRig {
     this.process = { domain, worker };
     this.seen = 0;
     worker.start();
-    worker.setHomes(this.targets);
+    worker.setShardTargets(this.targets);
     const run = async (): Promise<void> => {
       for (;;) {
         for (const [i, own] of leases.entries()) for (const lease of own) this.stores[i].keepAlive(lease);
@@ -103,9 +103,9 @@ export class RecoveryRig {
     this.process!.domain.kill();
   }
 
-  setHomes(targets: HomeTargets): void {
+  setShardTargets(targets: ShardTargets): void {
     this.targets = targets;
-    this.process!.worker.setHomes(targets);
+    this.process!.worker.setShardTargets(targets);
   }
 
   async run(ms: number): Promise<void> {

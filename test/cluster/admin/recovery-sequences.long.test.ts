@@ -25,7 +25,7 @@ async function traffic(rig: RecoveryRig): Promise<void> {
 /** The next step begins while slots are moving. */
 async function rebalance(rig: RecoveryRig): Promise<void> {
   const shards = SHARDS.map((shard) => ({ ...shard, weight: rig.random.pick([1, 10, 100]) }));
-  rig.setHomes({ shards, movesPerSecond: rig.random.pick([1, 5, 50]) });
+  rig.setShardTargets({ shards, movesPerSecond: rig.random.pick([1, 5, 50]) });
   await rig.run(rig.random.between(0, 300));
 }
 

@@ -16,7 +16,7 @@ const WITHOUT_PLACES = new SlotLocator(SLOTS, hashKey);
 
 function forwardOf(sender: SlotLocator, name: string, namespace = ''): Op {
   const op = Object.assign(opOf(namespace + name, 1), { namespaceLength: namespace.length });
-  sender.place(op);
+  sender.locate(op);
   return Object.assign(op, { namespaceLength: 0 });
 }
 

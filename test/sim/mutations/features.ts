@@ -32,7 +32,7 @@ export const FEATURE_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'a slot moves to a shard of another place',
-    file: 'src/storage/slots/home-plan.ts',
+    file: 'src/storage/slots/target-shards.ts',
     find: 'place === undefined || place === own',
     replace: 'true',
     profile: 'homes',

@@ -24,7 +24,7 @@ const op = new Op();
 
 /** Callers choose the slot themselves: it is the number of its owner. */
 class GivenSlots extends SlotLocator {
-  override place(): void {}
+  override locate(): void {}
 }
 
 /** Ops of one caller that travel together. */

@@ -107,7 +107,7 @@ export class Stage {
   /** The id of the process whose living term the record of the lock's slot names. */
   ownerOf(lock: string): string | undefined {
     const op = fillOp(new Op(), requestOf('get', lock, ''));
-    this.a.front.core.routing.locator.place(op);
+    this.a.front.core.routing.locator.locate(op);
     const { owner } = decodeSlotRecord(this.shard.get(slotKey(op.slot))!.value);
     const term = owner === null ? undefined : this.shard.get(termKey(owner));
     return term && decodeTermRecord(term.value).process;

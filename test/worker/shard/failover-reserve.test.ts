@@ -68,7 +68,7 @@ const EVENTS: Record<string, (cluster: Cluster) => Promise<void>> = {
     cluster.owners.shift()!.killWithLease();
     await cluster.rig.run(BALANCED_MS);
     const shards = [0, 1].map((weight) => ({ name: `s${weight}`, weight }));
-    for (const { worker } of cluster.owners) worker.setHomes({ shards, movesPerSecond: 100 });
+    for (const { worker } of cluster.owners) worker.setShardTargets({ shards, movesPerSecond: 100 });
     const isMoved = () => cluster.owners.every(({ worker }) => worker.shards[0].ownedSlots.size === 0);
     expect(await cluster.rig.until(isMoved, 30_000, 200)).toBe(true);
     await cluster.start();

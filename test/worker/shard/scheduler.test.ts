@@ -8,10 +8,10 @@ const PAUSE_MS = 500;
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
 
-function scheduled(...tasks: Omit<BackgroundTask, 'name' | 'effect'>[]) {
+function scheduled(...tasks: Omit<BackgroundTask, 'name' | 'consequence'>[]) {
   const lines: string[] = [];
   const failing = new Set<string>();
-  const named = tasks.map((task, i) => ({ name: `t${i}`, effect: '', ...task }));
+  const named = tasks.map((task, i) => ({ name: `t${i}`, consequence: '', ...task }));
   const scheduler = new Scheduler(
     named,
     { ...systemClock, now: () => Date.now() },

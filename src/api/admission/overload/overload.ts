@@ -156,7 +156,7 @@ export class Overload {
   private rejectionOf(op: Op, flow: WorkFlow, { action, reason }: Verdict): OverloadReason | undefined {
     const isTrusted = flow.misses.trusts(op.kind);
     if (!isTrusted && action === 'shed') return reason;
-    this.settings.routing.locator.place(op);
+    this.settings.routing.locator.locate(op);
     const queue = isTrusted || action === 'hurry' ? this.upkeep : this.work;
     if (this.settings.backlogs.fillAt(op.slot) < queue.headroomOf(flow)) return undefined;
     if (isTrusted) return this.flows.excess.rejectionOf(op, flow.misses);

@@ -44,7 +44,7 @@ export class ExcessUpkeep {
     this.missedIn = this.period;
   }
 
-  /** The op must have been placed. */
+  /** The op must have its hash and slot. */
   rejectionOf(op: Op, misses: Misses): OverloadReason | undefined {
     const reason = this.reasonFor(op, misses);
     if (reason !== undefined) this.rejectedIn = this.period;

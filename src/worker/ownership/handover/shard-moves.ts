@@ -1,7 +1,7 @@
 /**
  * Picks the slots of one shard that this worker moves to other shards.
  *
- *   its home is another shard ──the rate allows it, and that shard is ready──► due
+ *   its target is another shard ─the rate allows it, and that shard is ready──► due
  *     ──fits in a commit──► frozen (slot-freezer.ts)
  *
  * A move is a handover from this worker to itself: from its term on one shard to its term on another. One
@@ -11,7 +11,7 @@
  */
 import { LIMITS, type TimeLimits } from '../../../platform/limits.ts';
 import { writableFormats } from '../../../storage/slots/formats.ts';
-import type { HomePlan } from '../../../storage/slots/home-plan.ts';
+import type { TargetShards } from '../../../storage/slots/target-shards.ts';
 import type { SeenRecord } from '../../shard/view/slot-view.ts';
 import type { ShardWith } from '../../term/shard-with.ts';
 import type { GatewayGate } from './gateway-gate.ts';
@@ -26,7 +26,7 @@ interface Shard extends ShardWith<'store' | 'report' | 'currentTerm' | 'living' 
 }
 
 interface Host {
-  readonly homes: HomePlan;
+  readonly targetShards: TargetShards;
   readonly shards: readonly Shard[];
   shardNamed(name: string): Shard | undefined;
 }
@@ -59,27 +59,27 @@ export class ShardMoves {
 
   /** Looks for slots to move. Call this every few tens of milliseconds. */
   refill(now: number): void {
-    const { homes } = this.host;
+    const { targetShards } = this.host;
     this.due = [];
-    if (!homes.isMoving || now - this.emptyAt < LIMITS.homesCheckMs) return this.gateways.rest();
+    if (!targetShards.isMoving || now - this.emptyAt < LIMITS.homesCheckMs) return this.gateways.rest();
     const ready = new Map<string, boolean>();
     let allowed: number | undefined;
     let bytes = 0;
     for (const [slot, owned] of this.shard.ownedSlots) {
-      const home = homes.homeOf(slot);
-      if (home === this.shard.store.name) continue;
-      allowed ??= homes.allowance(now, () => countMovers(this.host));
+      const targetName = targetShards.shardFor(slot);
+      if (targetName === this.shard.store.name) continue;
+      allowed ??= targetShards.allowance(now, () => countMovers(this.host));
       if (this.due.length >= Math.min(allowed, LIMITS.movesAtOnceMax)) break;
-      const target = this.host.shardNamed(home);
-      if (!ready.has(home))
+      const target = this.host.shardNamed(targetName);
+      if (!ready.has(targetName))
         ready.set(
-          home,
+          targetName,
           target !== undefined && mayMove(this.shard, target, now) && this.gateways.isOpen(target.store),
         );
-      if (!ready.get(home)) continue;
+      if (!ready.get(targetName)) continue;
       bytes += owned.slot.sizeBytes;
       if (this.due.length > 0 && bytes > LIMITS.movesAtOnceBytesMax) break;
-      this.due.push({ slot, shard: home, term: target!.currentTerm!.id });
+      this.due.push({ slot, shard: targetName, term: target!.currentTerm!.id });
     }
     if (allowed === undefined) this.emptyAt = now;
   }
@@ -96,7 +96,7 @@ export class ShardMoves {
       const owned = this.shard.ownedSlots.get(move.slot);
       if (owned === undefined || owned.lacksRecord) continue;
       if (this.host.shardNamed(move.shard)?.currentTerm?.id !== move.term) continue;
-      this.host.homes.moved();
+      this.host.targetShards.moved();
       return move;
     }
     return undefined;
@@ -104,12 +104,12 @@ export class ShardMoves {
 }
 
 /** Counts the workers that have slots to move. The few writers of a new shard own all slots that go there. */
-function countMovers({ shards, homes }: Host): number {
+function countMovers({ shards, targetShards }: Host): number {
   const movers = new Set<string>();
   for (const { store, slotRecords, living } of shards)
     for (const [slot, { record }] of slotRecords) {
       const owner = living.get(record.owner ?? '');
-      if (owner && homes.homeOf(slot) !== store.name) movers.add(`${owner.process}/${owner.lane}`);
+      if (owner && targetShards.shardFor(slot) !== store.name) movers.add(`${owner.process}/${owner.lane}`);
     }
   return movers.size;
 }

@@ -12,7 +12,7 @@ import { Follower, followerHost } from './follower.ts';
 import { KeptSlots } from './kept-slots.ts';
 import { Standby, type StandbyHost, type StandbyShard } from './standby.ts';
 
-const STANDBY_EFFECT = 'standby copies are not current, so a failover takes longer';
+const STANDBY_CONSEQUENCE = 'standby copies are not current, so a failover takes longer';
 
 export class Copies {
   standby: Standby | undefined;
@@ -28,7 +28,7 @@ export class Copies {
     this.shard = shard;
     this.host = host;
     this.view = view;
-    this.health = new TaskHealth('standby', STANDBY_EFFECT, host.clock, shard.report);
+    this.health = new TaskHealth('standby', STANDBY_CONSEQUENCE, host.clock, shard.report);
   }
 
   termBegun(term: Term): void {

@@ -15,7 +15,7 @@ const held = (slot: number) => acquire(slot, 'uuid:first', { ttlMs: 600_000 });
 
 function moveAll({ worker }: RigWorker): void {
   const shards = [0, 1].map((weight) => ({ name: `s${weight}`, weight }));
-  worker.setHomes({ shards, movesPerSecond: 1_000 });
+  worker.setShardTargets({ shards, movesPerSecond: 1_000 });
 }
 
 /** Worker `a` holds locks in every slot, all in s0. */

@@ -5,7 +5,7 @@ import type { Term } from '../../../../src/worker/term/term.ts';
 import { LIMITS } from '../../../../src/platform/limits.ts';
 import type { ShardStore } from '../../../../src/storage/store.ts';
 import { READABLE_FORMATS } from '../../../../src/storage/slots/formats.ts';
-import { HomePlan } from '../../../../src/storage/slots/home-plan.ts';
+import { TargetShards } from '../../../../src/storage/slots/target-shards.ts';
 import type { TermRecord } from '../../../../src/storage/slots/records.ts';
 
 const SLOTS = 64;
@@ -29,7 +29,7 @@ interface Scene {
     living: Map<string, TermRecord>;
     report: { isFailing: boolean; readingMs: () => number };
   };
-  readonly homes: HomePlan;
+  readonly targetShards: TargetShards;
   readonly moves: ShardMoves;
   /** The slots that may be frozen at this time. */
   at(now: number): number[];
@@ -50,16 +50,16 @@ function scene(movesPerSecond = 1_000, owners = ['me', 'other']): Scene {
     limits: LIMITS,
   });
   const [from, to] = [shard('s0', SLOTS), shard('s1', 0)];
-  const homes = new HomePlan();
+  const targetShards = new TargetShards();
   const weights = [
     { name: 's0', weight: 0 },
     { name: 's1', weight: 1 },
   ];
-  homes.update({ shards: weights, movesPerSecond }, 0);
+  targetShards.update({ shards: weights, movesPerSecond }, 0);
   const moves = new ShardMoves(
     from as unknown as ConstructorParameters<typeof ShardMoves>[0],
     {
-      homes,
+      targetShards,
       shards: [from, to],
       shardNamed: (name: string) => [from, to].find(({ store }) => store.name === name),
     } as unknown as ConstructorParameters<typeof ShardMoves>[1],
@@ -75,7 +75,7 @@ function scene(movesPerSecond = 1_000, owners = ['me', 'other']): Scene {
     }
     return slots;
   };
-  return { from, to, homes, moves, at };
+  return { from, to, targetShards, moves, at };
 }
 
 describe('slots in the wrong shard', () => {
@@ -127,7 +127,7 @@ describe('slots in the wrong shard', () => {
       'the worker is about to leave',
       ({ from }) => from.living.set('me@s0', { ...from.living.get('me@s0')!, state: 'leaving' }),
     ],
-    ['the moves are paused', ({ homes }) => homes.update({ shards: [], movesPerSecond: 0 }, 0)],
+    ['the moves are paused', ({ targetShards }) => targetShards.update({ shards: [], movesPerSecond: 0 }, 0)],
   ])('stay while %s', (_, spoil) => {
     const scened = scene();
     spoil(scened);

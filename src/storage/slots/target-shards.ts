@@ -7,13 +7,13 @@ import { LIMITS } from '../../platform/limits.ts';
 import { placeOf } from './places.ts';
 import { shardOf, type Candidate } from './rendezvous.ts';
 
-export interface HomeShard extends Candidate {
+export interface WeightedShard extends Candidate {
   /** The number of the shard's place. Undefined if the cluster has no places. */
   readonly place?: number | undefined;
 }
 
-export interface HomeTargets {
-  readonly shards: readonly HomeShard[];
+export interface ShardTargets {
+  readonly shards: readonly WeightedShard[];
   /** How many slots all processes together may move per second. 0 pauses the moves. */
   readonly movesPerSecond: number;
 }
@@ -21,18 +21,18 @@ export interface HomeTargets {
 /** Unused allowance accumulates for at most this many seconds. */
 const BURST_SECONDS = 0.1;
 
-export class HomePlan {
-  private targets: HomeTargets | undefined;
+export class TargetShards {
+  private targets: ShardTargets | undefined;
   /** The target shard of each slot, computed on first use. */
-  private readonly homes = new Map<number, string>();
+  private readonly bySlot = new Map<number, string>();
   private allowed = 0;
   private allowedAt = 0;
   private movers = 1;
   private countedAt = -Infinity;
 
-  update(targets: HomeTargets, now: number): void {
+  update(targets: ShardTargets, now: number): void {
     this.targets = targets;
-    this.homes.clear();
+    this.bySlot.clear();
     this.countedAt = -Infinity;
     this.allowed = 0;
     this.allowedAt = now;
@@ -43,17 +43,17 @@ export class HomePlan {
   }
 
   /** Returns the name of the shard that should have the slot. Valid only while `isMoving`. */
-  homeOf(slot: number): string {
-    let home = this.homes.get(slot);
-    if (home === undefined) {
+  shardFor(slot: number): string {
+    let target = this.bySlot.get(slot);
+    if (target === undefined) {
       const own = placeOf(slot);
-      home = shardOf(
+      target = shardOf(
         slot,
         this.targets!.shards.filter(({ place }) => place === undefined || place === own),
       );
-      this.homes.set(slot, home);
+      this.bySlot.set(slot, target);
     }
-    return home;
+    return target;
   }
 
   /**
