@@ -73,6 +73,11 @@ func (c *Client) shutDown(p closeParams) {
 	c.conn.log.flush()
 }
 
+// isInGrace reports whether the lock was lost only to Close, which still renews it. It needs the mutex.
+func (l *Lock) isInGrace() bool {
+	return l.ended == "closed" && !l.isReleaseSent && l.client.conn.ctx.Err() == nil
+}
+
 // awaitHolders needs the mutex, and unlocks it while it waits. It renews the claims, because a TTL
 // may be shorter than the grace.
 func (c *Client) awaitHolders(awaited []*Lock, giveUpAt time.Time) {
@@ -97,7 +102,7 @@ func (c *Client) awaitHolders(awaited []*Lock, giveUpAt time.Time) {
 		c.conn.mu.Unlock()
 		time.Sleep(gracePoll)
 		c.conn.mu.Lock()
-		for len(awaited) > 0 && awaited[0].isReleaseSent {
+		for len(awaited) > 0 && awaited[0].isReleaseSent && !awaited[0].isKeepOpen {
 			awaited = awaited[1:]
 		}
 	}

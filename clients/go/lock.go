@@ -36,6 +36,7 @@ type Lock struct {
 	failure        *Error    // of the last renewal
 	ended          string    // the reason; empty while the lock is held
 	isReleaseSent  bool
+	isKeepOpen     bool
 	members        *members      // nil unless this is a session
 	followsSession bool          // it has its session's deadline
 	inSession      *list.Element // in one of its session's two lists
@@ -100,6 +101,7 @@ func (l *Lock) Release(ctx context.Context) error {
 // Keep is like [Lock.Release], but leaves the lock held for 1 s to 24 h from now, so that nobody repeats
 // the work. The process may exit meanwhile, and a deferred Release does nothing. With 0 it releases.
 //
+// It also works during the grace period of [Client.Close], although the lock has signalled its loss.
 // If no response comes, the lock may end with its old TTL. A lock in a session can't be kept.
 func (l *Lock) Keep(ctx context.Context, keep time.Duration) error {
 	if err := l.checkKeep(keep); err != nil {
@@ -166,7 +168,7 @@ func (l *Lock) beginRelease(keep time.Duration) <-chan *Error {
 	conn.mu.Lock()
 	defer conn.mu.Unlock()
 	now := time.Now()
-	if l.check(now) == 0 {
+	if l.check(now) == 0 && (keep == 0 || !l.isInGrace()) {
 		l.discard()
 		if l.isLost() {
 			result <- lostError(l.name, l.ended, l.failure)
@@ -175,7 +177,7 @@ func (l *Lock) beginRelease(keep time.Duration) <-chan *Error {
 		return result
 	}
 	l.end("released")
-	l.isReleaseSent = true
+	l.isReleaseSent, l.isKeepOpen = true, keep > 0
 	k := &call{request: releaseOf(l.name, l.token), giveUpAt: now.Add(conn.timeout), isFinal: true}
 	k.SentOnce = l.wasSentOnce
 	if keep > 0 {
@@ -194,6 +196,11 @@ func (l *Lock) beginRelease(keep time.Duration) <-chan *Error {
 			l.ended = m.Code
 			err = lostError(l.name, l.ended, nil)
 		}
+		if err == nil {
+			// A keep proves that the lock held while the client was closing.
+			l.ended = "released"
+		}
+		l.isKeepOpen = false
 		result <- err
 	}
 	conn.submit(k, 0)

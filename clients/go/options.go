@@ -26,6 +26,7 @@ type params struct {
 	request
 	wait    time.Duration
 	maxHold *time.Duration // nil: no limit
+	keep    time.Duration  // only for Once
 	session *Lock
 }
 
@@ -127,6 +128,8 @@ func (p params) resolve(options []AcquireOption) (params, error) {
 	switch {
 	case err != nil:
 		return p, err
+	case p.keep > 0:
+		return p, badRequest("the option Keep is only for Once: call Keep on the lock instead")
 	case p.session != nil && p.TTLMs > 0:
 		return p, badRequest("a lock in a session has the session's TTL")
 	case p.session != nil && p.maxHold != nil:

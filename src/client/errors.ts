@@ -31,7 +31,7 @@ export class HoldfastError extends Error {
   override name = 'HoldfastError';
   /**
    * The code from the service, such as `bad_request`, or one from the client:
-   * `lock_lost`, `unavailable`, `closed`, `unsupported_runtime`.
+   * `lock_lost`, `unavailable`, `closed`, `not_recorded`, `unsupported_runtime`.
    */
   readonly code: string;
   /** True if the same call may succeed later. */

@@ -18,6 +18,8 @@ import { type OpenLink, type OpenTransport, WebSocketLink } from './transport/li
 import { list, type ListOptions, type LockPage } from './listing.ts';
 import type { Lock, LockHandle, RenewOptions } from './locks/lock.ts';
 import { type LockDefaults, Locks } from './locks/locks.ts';
+import type { Work } from './locks/using.ts';
+import { once, type OnceOptions, type OnceResult } from './once.ts';
 import {
   checkOptions,
   checkSignal,
@@ -197,6 +199,22 @@ export class Holdfast extends Locks implements AsyncDisposable {
   async adopt(handle: LockHandle, options: AdoptOptions = {}): Promise<Lock> {
     checkOptions('adopt', options, ['maxHoldMs']);
     return adopt(this.#keeper, handle, durationOf('maxHoldMs', options.maxHoldMs, Infinity));
+  }
+
+  /**
+   * Runs `work` for the firing of a job that `key` names, such as its scheduled time, unless a caller in any
+   * process has done so successfully.
+   *
+   * The first caller runs `work` under the lock `name`. The others wait, and return `{ ran: false }` as soon
+   * as it has succeeded. If it throws, loses the lock or dies, the next caller runs it. Firings of one name
+   * don't overlap.
+   *
+   * If the success can't be recorded, the call rejects with the code `not_recorded`. Such a firing can run
+   * again, like one whose process dies right after its work.
+   */
+  async once<T>(name: string, key: string, options: OnceOptions, work: Work<T>): Promise<OnceResult<T>> {
+    const { owner } = this.#defaults.params;
+    return once(this, { name: this.#keeper.nameOf(name), key, owner }, options, work);
   }
 
   /** Reads the current state of a lock. */

@@ -19,6 +19,7 @@ export type { AcquireOptions } from './acquire-options.ts';
 export type { Lock, LockEvent, LockHandle, ReleaseOptions, RenewOptions } from './locks/lock.ts';
 export type { CloseOptions } from './locks/closing.ts';
 export type { UsingOptions } from './locks/using.ts';
+export type { OnceOptions, OnceResult } from './once.ts';
 export type { LockGroup } from './locks/group.ts';
 export type { Semaphore } from './locks/locks.ts';
 export type { Session, SessionOptions } from './locks/session.ts';

@@ -14,6 +14,7 @@ await import('./scenarios/faults.ts');
 await import('./scenarios/holding.ts');
 await import('./scenarios/copies.ts');
 await import('./scenarios/closing.ts');
+await import('./scenarios/once.ts');
 await import('./scenarios/sessions.ts');
 await import('./scenarios/calls.ts');
 await import('./scenarios/together.ts');

@@ -212,6 +212,14 @@ export class Client extends Remote {
     return new Campaign(this.driver, starting.id);
   }
 
+  /** Starts the call. Its work, if it runs, goes on until the scenario ends it. */
+  async once(name: string, key: string, options: LockOptions & { keepMs?: number } = {}): Promise<Firing> {
+    const work = this.driver.send('work', {});
+    await work;
+    const fields = { name, key, work: work.id, ttlMs: TTL_MS, hasWait: 'waitMs' in options, ...options };
+    return new Firing(this.driver, work.id, this.send('once', fields));
+  }
+
   acquireAll(names: readonly string[], options: LockOptions = {}): Promise<Held> {
     return this.hold('acquireAll', { names }, options);
   }
@@ -273,6 +281,31 @@ class Campaign extends Remote {
   /** Ends the current term and the campaign. */
   resign(): Promise<void> {
     return this.send('resign');
+  }
+}
+
+/** One call of `once`. */
+class Firing extends Remote {
+  /** The result of the call. */
+  readonly ran: Promise<boolean>;
+
+  constructor(driver: Driver, work: number, ran: Promise<boolean>) {
+    super(driver, work);
+    this.ran = ran;
+  }
+
+  /** Waits until the work runs. Returns its lock. */
+  started(): Promise<Held> {
+    return this.claim('started', {});
+  }
+
+  /** Lets the work return, now or as soon as it runs. */
+  finish(): Promise<void> {
+    return this.send('endWork', { fails: false });
+  }
+
+  fail(): Promise<void> {
+    return this.send('endWork', { fails: true });
   }
 }
 

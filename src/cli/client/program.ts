@@ -394,13 +394,13 @@ function addRun(program: Command): void {
     `
 holdfast run deploy -- ./deploy.sh
 holdfast run --wait 0 reindex -- node reindex.js    # exit code 75 if the lock is held
-holdfast run nightly --keep 10m -- ./backup.sh      # runs once, even if the machines' clocks differ
+holdfast run nightly --once "$(date -u +%F)" -- ./backup.sh   # once a day, on one of many machines
 holdfast run mail-api --limit 3 -- ./send-mails.sh  # at most three at a time`,
   )
     .addOption(ttlOption(TTL_TEXT))
     .option(
       '--wait <duration>',
-      'maximum time to wait for the lock; 0 to try only once (default: no limit, or 0 with --keep)',
+      'maximum time to wait for the lock; 0 to try only once (default: no limit, or 0 with --keep alone)',
       duration(0),
     )
     .addOption(
@@ -411,9 +411,15 @@ holdfast run mail-api --limit 3 -- ./send-mails.sh  # at most three at a time`,
         .argParser(duration(0))
         .default(5_000, '5s'),
     )
+    .addOption(
+      new Option(
+        '--once <key>',
+        'run the command unless it has succeeded for this key, such as a date; otherwise exit with 0',
+      ).conflicts(['shared', 'limit', 'permits']),
+    )
     .option(
       '--keep <duration>',
-      'if the command succeeds, keep the lock for this long',
+      'if the command succeeds, keep the lock for this long; with --once, remember the success instead (default: 24h)',
       duration(TTL_MS_MIN, TTL_MS_MAX),
     )
     .option(

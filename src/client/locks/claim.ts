@@ -67,6 +67,11 @@ export abstract class Claim implements Kept {
     return this.#release !== undefined;
   }
 
+  /** Whether it was lost only to a `close`, which still renews it while its holder finishes. */
+  get isInGrace(): boolean {
+    return this.#reason === 'closed' && !this.#release && !this.keeper.closing!.isGraceOver;
+  }
+
   get isDetached(): boolean {
     return this.#release === DETACHED;
   }
@@ -117,7 +122,8 @@ export abstract class Claim implements Kept {
   release(keepMs = 0, timeoutMs = this.keeper.timeoutMs): Promise<void> {
     if (this.#release) return this.#release;
     const now = this.keeper.host.now();
-    if (this.leftMs(now) === 0) {
+    const isKeptInGrace = keepMs > 0 && this.isInGrace;
+    if (this.leftMs(now) === 0 && !isKeptInGrace) {
       this.abandon();
       // The caller need not await a release, and an unhandled rejection would end the process.
       (this.#release ??= Promise.reject(this.loss)).catch(() => undefined);
@@ -126,10 +132,13 @@ export abstract class Claim implements Kept {
       call.ttlMs = keepMs;
       call.wasAcquireSentOnce = keepMs === 0 && this.wasAcquireSentOnce;
       this.#release = call.result;
-      this.#end();
+      if (!isKeptInGrace) this.#end();
       this.keeper.connection.submit(call);
     }
-    this.keeper.closing?.released(this);
+    const { closing } = this.keeper;
+    // Nothing makes up for a keep that fails, so it gets the rest of the grace period.
+    if (isKeptInGrace) void this.#release.catch(() => undefined).then(() => closing!.released(this));
+    else closing?.released(this);
     return this.#release;
   }
 

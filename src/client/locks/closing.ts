@@ -1,7 +1,7 @@
 /**
  * Closes a client without handing on a lock whose work is still stopping.
  *
- *   calls fail, signals abort ─► grace: holders release ─► the rest is released or left ─► disconnected
+ *   calls fail, signals abort ─► grace: holders release or keep ─► the rest is released or left ─► disconnected
  */
 import { Multimap } from '../collections/multimap.ts';
 import type { LossReason } from '../errors.ts';
@@ -39,6 +39,7 @@ export interface Closable {
 
 export class Closing {
   readonly done: Promise<void>;
+  isGraceOver = false;
   readonly #host: Host;
   readonly #connection: Connections;
   /** The locks whose holders have yet to release them, by the claims that renew them. */
@@ -69,6 +70,7 @@ export class Closing {
       timer.cancel();
       this.#stopRenewing?.();
     }
+    this.isGraceOver = true;
     if (release !== false) for (const lock of held) if (!lock.needsNoRelease) void lock.release();
     await this.#connection.finish();
   }

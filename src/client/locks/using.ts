@@ -15,7 +15,8 @@ import { BoundClaim } from './session-claim.ts';
 export interface UsingOptions extends AcquireOptions {
   /**
    * After `work` has succeeded, leaves the lock held for this long, so that nobody repeats the work:
-   * 1,000–86,400,000 ms. After a failure the lock is released at once. Default 0.
+   * 1,000–86,400,000 ms. After a failure the lock is released at once. Work that returns during the grace
+   * period of `close` has succeeded too, so it must throw if it stops early. Default 0.
    */
   readonly keepMs?: number | undefined;
   /**
@@ -113,18 +114,22 @@ async function run<T>(use: Use, keepMs: number, work: Work<T>): Promise<T> {
   lock.claim.users++;
   try {
     const result = await work(lock);
-    if (!lock.claim.isDetached) lock.assertHeld();
+    if (!lock.claim.isDetached && !(keepMs > 0 && lock.claim.isInGrace)) lock.assertHeld();
     use.keepMs = Math.max(use.keepMs, keepMs);
     hasSucceeded = true;
     return result;
   } catch (error) {
-    // If `work` failed because the lock was lost, report the loss.
-    const loss = lock.remainingMs() === 0 && lock.claim.loss;
-    if (!loss || error instanceof LockLostError) throw error;
-    throw new LockLostError(lock.name, loss.reason, { cause: error });
+    throw lossOr(error, lock);
   } finally {
     if (--lock.claim.users === 0) await end(use, hasSucceeded);
   }
+}
+
+/** Work may have failed because its lock was lost. The loss is then the error, and the failure its cause. */
+export function lossOr(failure: unknown, lock: HeldLock): unknown {
+  const loss = lock.remainingMs() === 0 && lock.claim.loss;
+  if (!loss || failure instanceof LockLostError) return failure;
+  return new LockLostError(lock.name, loss.reason, { cause: failure });
 }
 
 /** A failed release only delays the next holder. A failed keep lets the work run again, so it is reported. */

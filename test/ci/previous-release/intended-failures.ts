@@ -14,6 +14,12 @@ export interface IntendedFailure {
 export const INTENDED_FAILURES: Readonly<Record<string, readonly IntendedFailure[]>> = {
   d107e604: [
     {
+      file: 'test/cli/client/recipes.ts',
+      test: 'database migrations at deploy',
+      corrects: 'a wrong result',
+      reason: 'An instance that waited said nothing. It now names the holder on standard error.',
+    },
+    {
       file: 'test/client/mistakes.test.ts',
       test: "the constructor names the mistake in { url: 'http://a,http://b' }",
       corrects: 'a rejection',

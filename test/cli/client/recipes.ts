@@ -53,10 +53,13 @@ function script(name: string, text: string): void {
 
 it('a job that runs once', async () => {
   script('backup.sh', 'echo backup >>backups');
+  // The test may run at midnight.
+  script('date', 'echo 2027-01-31');
   const machines = [shell('A job that runs once'), shell('A job that runs once')];
-  const codes = (await Promise.all(machines.map(({ exited }) => exited))).map(({ code }) => code);
-  expect(codes.sort()).toEqual([0, 75]);
-  expect(await shell('A job that runs once').exited).toMatchObject({ code: 75 });
+  await Promise.all(machines.map(({ exited }) => exited));
+  for (const machine of [...machines, shell('A job that runs once')]) {
+    expect([(await machine.exited).code, machine.stdout + machine.stderr]).toEqual([0, '']);
+  }
   expect(linesOf('backups')).toEqual(['backup']);
 });
 
@@ -149,6 +152,7 @@ it('database migrations at deploy', async () => {
   const instances = [1, 2, 3].map(() => shell('Database migrations at deploy'));
   for (const instance of instances) {
     expect(await instance.exited).toMatchObject({ code: 0 });
-    expect(instance.stdout + instance.stderr).toBe('serving\n');
+    expect(instance.stdout).toBe('serving\n');
+    expect(instance.stderr).toMatch(/^(holdfast: waiting for "migrate-shop", held by ".+"\n)?$/);
   }
 });

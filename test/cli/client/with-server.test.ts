@@ -1,4 +1,5 @@
 /** Tests the client commands against one shared server. The last tests kill that server. */
 await import('./commands.ts');
 await import('./recipes.ts');
+await import('./turn.ts');
 await import('./run.ts');

@@ -4,6 +4,7 @@ await import('./suites/lock.ts');
 await import('./suites/rules.ts');
 await import('./suites/differential.ts');
 await import('./suites/handover.ts');
+await import('./suites/once.ts');
 await import('./suites/reentrancy.ts');
 await import('./suites/proxies.ts');
 await import('./suites/paths.ts');

@@ -66,6 +66,22 @@ const OPS = {
   campaign: (client, c) => void objects.set(c.id, client.elect(c.name, optionsOf(c))[Symbol.asyncIterator]()),
   nextTerm: async (terms, c) => keep(c, (await terms.next()).value),
   resign: async (terms) => void (await terms.return()),
+  work(_, { id }) {
+    const work = {};
+    work.started = new Promise((resolve) => (work.start = resolve));
+    work.fails = new Promise((resolve) => (work.end = resolve));
+    objects.set(id, work);
+  },
+  async once(client, c) {
+    const work = objects.get(c.work);
+    const { ran } = await client.once(c.name, c.key, { ...optionsOf(c), keepMs: c.keepMs }, async (lock) => {
+      work.start(lock);
+      if (await work.fails) throw new Error('the work failed');
+    });
+    return ran;
+  },
+  started: async (work, c) => keep(c, await work.started),
+  endWork: (work, { fails }) => work.end(fails),
   cancel: (_, { target }) => aborters.get(target).abort({ code: 'cancelled', message: 'cancelled' }),
   get: (client, { name }) => client.get(name),
   verify: async (client, { name, fencingToken }) => (await client.verify(name, fencingToken)).current,

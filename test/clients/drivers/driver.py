@@ -9,6 +9,7 @@ import sys
 import threading
 from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from queue import Queue
@@ -92,6 +93,31 @@ class Campaign:
             await self._running
 
 
+class Work:
+    """The work of a firing, which goes on until a command ends it."""
+
+    def __init__(self) -> None:
+        self.started: Future[Any] = Future()
+        self.fails: Future[bool] = Future()
+
+    def run(self, lock: object) -> None:
+        self.started.set_result(lock)
+        if self.fails.result():
+            raise RuntimeError("the work failed")
+
+    async def run_async(self, lock: object) -> None:
+        running = asyncio.wrap_future(pool.submit(self.run, lock))
+        with suppress(asyncio.CancelledError):
+            await asyncio.shield(running)
+        await running
+
+
+async def once(client: Any, command: Command) -> bool:
+    work = objects[command["work"]]
+    arguments = command["name"], command["key"], work.run_async if IS_ASYNC else work.run
+    return bool((await call(command, client.once, *arguments, **lock_options_of(command))).ran)
+
+
 async def hold(client: Any, command: Command) -> list[int] | None:
     options = lock_options_of(command)
     match command["op"]:
@@ -104,6 +130,8 @@ async def hold(client: Any, command: Command) -> list[int] | None:
         case "elect":
             term = client.elect(command["name"], **options)
             held = await call(command, term.__aenter__ if IS_ASYNC else term.__enter__)
+        case "started":
+            held = await asyncio.wrap_future(client.started)
         case "nextTerm":
             held = await client.next_term()
         case _:
@@ -164,6 +192,12 @@ async def perform(command: Command) -> Any:
             await call(command, target.close, release=command.get("release", True), grace=grace)
         case "campaign":
             objects[command["id"]] = Campaign(target, command)
+        case "work":
+            objects[command["id"]] = Work()
+        case "once":
+            return await once(target, command)
+        case "endWork":
+            target.fails.set_result(command["fails"])
         case "resign":
             await target.resign()
         case "release" | "renew" | "detach" | "downgrade":

@@ -16,6 +16,7 @@ from ._errors import (
     UnavailableError,
     WaitTimeoutError,
 )
+from ._once import OnceResult
 from ._options import LockOptions
 from ._sync import Holdfast, Lock, LockContext, LockGroup, Session
 from ._values import Handle, Holder, LockState
@@ -39,6 +40,7 @@ __all__ = [
     "LockLostError",
     "LockOptions",
     "LockState",
+    "OnceResult",
     "Session",
     "UnavailableError",
     "WaitTimeoutError",

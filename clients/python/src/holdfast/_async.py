@@ -22,6 +22,7 @@ from ._held import BaseSession, Held, LossFlag, OneLock
 from ._loop import settle
 from ._mailbox import callers_mailbox
 from ._naming import Naming, namer_of
+from ._once import Firing, OnceResult
 from ._options import LockOptions, Seconds, name_of, names_of
 from ._values import Handle, LockState, state_of
 from ._watch import Watch
@@ -352,6 +353,26 @@ class AsyncHoldfast(_Locks, BaseClient):
         """Takes over a detached lock. Raises `LockLostError` if it has ended meanwhile."""
         lock: AsyncLock = await self._adopt(AsyncLock, handle, max_hold).run_async()
         return lock
+
+    async def once(
+        self, name: str, key: str, work: Callable[[AsyncLock], Awaitable[R]], **options: Unpack[LockOptions]
+    ) -> OnceResult[R]:
+        """Calls `work` for the firing of a job that `key` names, unless a caller has done so successfully.
+
+        The first caller runs `work` under the lock `name`. The others wait, by default without a limit, and
+        return as soon as it has succeeded. If it raises, loses the lock or dies, the next caller runs it.
+        A loss cancels `work`. If the success can't be recorded, the error has the code `not_recorded`.
+
+        keep: how long a success is remembered. Default 24 hours.
+        """
+        firing: Firing[R] = Firing(self, name, key, work, options)
+        turn: AsyncLockContext[AsyncLock] = AsyncLockContext(
+            lambda _entry: firing.turn(AsyncLock, _entry).run_async(), takes_entry=True
+        )
+        with firing.attempt():
+            async with turn as lock:
+                firing.succeeded(lock, await work(lock))
+        return firing.result
 
     async def get(self, name: str) -> LockState:
         """Reads the current state of a lock."""

@@ -67,7 +67,7 @@ def nothing_to_undo(_result: object) -> None:
 Wrap = Callable[..., Any]
 
 
-def _holding(
+def holding(
     core: Core,
     work: Work[Any],
     wrap: Wrap,
@@ -103,7 +103,7 @@ class Acquirer:
     def _acquire(self, wrap: Wrap, name: str, options: LockOptions) -> Operation:
         arguments = name_of(name), *self._arguments_of(options)
         core = self._core()
-        return _holding(
+        return holding(
             core, partial(core.acquire, *arguments), wrap, entry=arguments[-1], names=arguments[:1]
         )
 
@@ -112,7 +112,7 @@ class Acquirer:
         if not arguments[0]:
             raise BadRequestError("names is empty")
         core = self._core()
-        return _holding(core, partial(core.acquire_all, *arguments), wrap, names=arguments[0])
+        return holding(core, partial(core.acquire_all, *arguments), wrap, names=arguments[0])
 
     def _arguments_of(self, options: LockOptions) -> tuple[Params, SessionClaim | None, Entry | None]:
         # A block passes its entry as an option, because a subclass may override `acquire`.
@@ -196,11 +196,11 @@ class BaseClient(Acquirer):
 
     def _adopt(self, wrap: Wrap, handle: Handle, max_hold: Seconds) -> Operation:
         arguments, core = (adoption_of(handle), max_hold_of(max_hold)), self._core()
-        return _holding(core, partial(core.adopt, *arguments), wrap, lambda claim: claim.end("detached"))
+        return holding(core, partial(core.adopt, *arguments), wrap, lambda claim: claim.end("detached"))
 
     def _open_session(self, wrap: Wrap, ttl: Seconds | None, owner: str | None) -> Operation:
         fields, core = _defaults_of(self._defaults, ttl, owner), self._core()
-        return _holding(core, partial(core.open_session, fields), partial(wrap, self, fields))
+        return holding(core, partial(core.open_session, fields), partial(wrap, self, fields))
 
     def _query(self, op: str, name: str, fields: Message) -> Operation:
         request = {"op": op, "name": name_of(name), **fields}

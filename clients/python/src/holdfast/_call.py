@@ -39,8 +39,9 @@ class Call(Pending[Outcome]):
     resend_at = math.inf
     # The last response that caused a retry.
     rejection: HoldfastError | None = None
-    # For a renewal: whether a caller has asked for it, and whether it takes the place of a release.
+    # For a renewal: whether a caller has asked for it.
     is_explicit = False
+    # Whether it records that work is done. A closing client still sends it.
     is_final = False
     # For a release: whether it may have the option `sentOnce`.
     was_acquire_sent_once = False

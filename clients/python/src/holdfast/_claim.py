@@ -27,7 +27,7 @@ from . import _limits as limits
 from ._blocks import Entry
 from ._call import Call, Outcome, failure_of
 from ._errors import HoldfastError, LockLostError, error_of, lost_error, ttl_pending
-from ._job import Job, Pending
+from ._job import Job, Pending, Work
 from ._keeper import Keeper
 from ._loop import now
 from ._runtime import jitter
@@ -73,6 +73,10 @@ class Claim:
     is_in_grace = False
     # For how long the service keeps the claim after the holder has left it.
     keep_ms = 0
+    # Whether the service has confirmed the keep, which proves that the claim held until then.
+    is_kept = False
+    # Records the success of a firing.
+    before_release: Work[None] | None = None
     # With the offset of the wall clock. It is one attribute, so that other threads read a matching pair.
     _deadline: tuple[float, float]
     # False once it shares the deadline of its session.
@@ -335,14 +339,24 @@ class Claim:
         return max(0.0, self._time_left()) if self.is_in_grace else self.remaining()
 
     async def _release(self) -> None:
-        if self.ended != "released" or self._is_release_sent:
+        finish = self._keep if self.keep_ms > 0 else self.before_release
+        if finish is not None and self._has_failed():
+            finish = None
+        # Work that finishes while the client closes must not be repeated either.
+        is_held = self.ended == "released" or (finish is not None and self.is_in_grace)
+        if not is_held or self._is_release_sent:
             self.discard()
             return
         self._is_release_sent = True
         self.stop()
-        if self.keep_ms > 0 and not self._has_failed():
-            await self._keep()
-            return
+        if finish is not None:
+            self.keeper.finishing += 1
+            try:
+                await finish()
+            finally:
+                self.keeper.finishing -= 1
+            if self.keep_ms > 0:
+                return
         call = Call(self._request("release"), now() + self._connection.timeout)
         call.was_acquire_sent_once = self._was_sent_once
         try:
@@ -369,6 +383,8 @@ class Claim:
             self._was_lost(response["code"])
         elif "code" in response:
             raise error_of(response)
+        else:
+            self.is_kept = True
 
     async def _change(self, change: Message, is_extension: bool, give_up_at: float) -> Outcome:
         earlier_ms, ttl_ms = self.pending_ttl_ms, change.get("ttlMs", math.inf)

@@ -143,8 +143,8 @@ class Core:
         for claim in claims:
             claim.is_in_grace = claim.end("closed")
         awaited = [claim for claim in claims if grace is not None or claim.is_in_use()]
-        while awaited and now() < give_up_at:
-            if awaited[-1].is_in_grace:
+        while (awaited or self._keeper.finishing) and now() < give_up_at:
+            if not awaited or awaited[-1].is_in_grace:
                 await asyncio.sleep(limits.POLL)
             else:
                 awaited.pop()

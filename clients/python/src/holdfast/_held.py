@@ -93,7 +93,8 @@ class Held:
         return self._state
 
     def _loss(self) -> LockLostError | None:
-        return self._state.error() if self._state.is_lost() else None
+        is_lost = self._state.is_lost() and not all(claim.is_kept for claim in self._claims)
+        return self._state.error() if is_lost else None
 
     def _set_keep(self, keep: Seconds) -> None:
         keep_ms = keep_ms_of(keep, isinstance(self._claims[0], BoundClaim | SessionClaim))

@@ -44,6 +44,8 @@ class Keeper(Generic[C]):
         # the runtime's thread, so the ticks check them in rotation. Any thread may add to this set.
         self.polled: set[C] = set()
         self._rotation: list[C] = []
+        # How many claims are recording that their work is done. A closing client waits for them.
+        self.finishing = 0
         # By lock token: the shortest TTL, in ms, that a late copy of a renewal may still set.
         self.pending_ttls: dict[str, float] = {}
         # The least that the wall clock has been ahead of `now()` since the deadlines were computed.

@@ -17,6 +17,7 @@ from ._errors import HoldfastError, LockHeldError, LockLostError
 from ._held import BaseSession, Held, LossFlag, OneLock
 from ._loop import now
 from ._naming import Naming, namer_of
+from ._once import Firing, OnceResult
 from ._options import LockOptions, Seconds, name_of, names_of
 from ._threads import new_waiter
 from ._values import Handle, LockState, state_of
@@ -276,6 +277,25 @@ class Holdfast(_Locks, BaseClient):
         """Takes over a detached lock. Raises `LockLostError` if it has ended meanwhile."""
         lock: Lock = self._adopt(Lock, handle, max_hold).run()
         return lock
+
+    def once(
+        self, name: str, key: str, work: Callable[[Lock], R], **options: Unpack[LockOptions]
+    ) -> OnceResult[R]:
+        """Calls `work` for the firing of a job that `key` names, unless a caller has done so successfully.
+
+        The first caller runs `work` under the lock `name`. The others wait, by default without a limit, and
+        return as soon as it has succeeded. If it raises, loses the lock or dies, the next caller runs it.
+        If the success can't be recorded, the error has the code `not_recorded`.
+
+        keep: how long a success is remembered. Default 24 hours.
+        """
+        firing: Firing[R] = Firing(self, name, key, work, options)
+        turn: LockContext[Lock] = LockContext(
+            lambda _entry: firing.turn(Lock, _entry).run(), takes_entry=True
+        )
+        with firing.attempt(), turn as lock:
+            firing.succeeded(lock, _not_async(work(lock)))
+        return firing.result
 
     def get(self, name: str) -> LockState:
         """Reads the current state of a lock."""

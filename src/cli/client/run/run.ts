@@ -3,13 +3,15 @@
  *
  *   waiting ─ acquired ─► running ─ the command ends ─► its leftovers are ended ─► released, or kept
  *      │                     └─ the lock can't be renewed ─► SIGTERM ─► SIGKILL ─► exit 76
- *      └─ not acquired: exit 75; a signal: exit 128+n
+ *      └─ not acquired: exit 75; a signal: exit 128+n; with --once, another caller has succeeded: exit 0
  *
  * The command and its descendants are gone before the lock expires.
  */
 import { closeSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
-import { type Holdfast, type Lock, LockLostError, UnavailableError } from '../../../client/index.ts';
+import { aborted } from 'node:util';
+import { type Holdfast, type Lock, LockLostError } from '../../../client/index.ts';
+import type { Firing } from '../../../client/once.ts';
 import { Command } from './command.ts';
 import type { Selection } from './descendants.ts';
 import type { Ending } from '../ending.ts';
@@ -17,26 +19,18 @@ import { Guarding } from './guarding.ts';
 import { type Inheritance, readInheritance } from './inheritance.ts';
 import { Notices } from './notices.ts';
 import { findProcess } from './process-table.ts';
-import { defaultOwner, explained, modeOf, openClient, type ServiceFlags } from '../service.ts';
+import { explained, openClient, type ServiceFlags } from '../service.ts';
 import { Signals } from './signals.ts';
 import { printable, quoted, showDuration } from '../text.ts';
+import { awaitTurn, type Say, type Turn, type TurnFlags } from './turn.ts';
 
-export interface RunFlags extends ServiceFlags {
-  /** In milliseconds, like all durations in these flags. */
-  readonly ttl: number;
-  readonly wait?: number;
-  readonly shared?: boolean;
-  readonly limit?: number;
-  readonly permits?: number;
-  readonly owner?: string;
+export interface RunFlags extends ServiceFlags, TurnFlags {
+  /** In milliseconds. */
   readonly grace: number;
-  readonly keep?: number;
   readonly conflictExitCode: number;
   readonly lostExitCode: number;
 }
 
-/** After the lock is lost, it is not granted again for this long, which leaves time to kill the command. */
-const LOCK_DELAY_MS = 500;
 /** A lock that can't be released in this time is left to expire. */
 const RELEASE_MS = 5_000;
 /**
@@ -44,8 +38,6 @@ const RELEASE_MS = 5_000;
  * expires soon.
  */
 const RELEASE_AFTER_LOSS_MS = 100;
-
-type Say = (message: string) => void;
 
 interface Job {
   readonly inheritance: Inheritance;
@@ -64,13 +56,15 @@ export async function run(name: string, words: readonly string[], flags: RunFlag
   const client = openClient(flags, say);
   const command = new Command(inheritance);
   const signals = new Signals(inheritance);
-  let ending: Ending;
+  let ending: Ending = { exitCode: 0 };
   try {
-    const lock = await obtain(client, name, flags, signals.withdrawn, say);
+    const turn = await awaitTurn(client, name, flags, signals.withdrawn, say);
     await Promise.all([signals.ready(), command.ready]);
     // The signal may have arrived together with the grant.
     signals.withdrawn.throwIfAborted();
-    ending = await new Holding(lock, { inheritance, command, signals, session }, flags, say).run();
+    const job = { inheritance, command, signals, session };
+    if (turn) ending = await new Holding(turn, job, flags, say).run();
+    else await leaveQueue(client);
     // A Ctrl-C between the end of the command and now was meant for the caller's script.
     const late = await signals.withdrawal;
     if (late?.signal !== undefined) ending = late;
@@ -80,7 +74,7 @@ export async function run(name: string, words: readonly string[], flags: RunFlag
       await notices.written;
       throw explained(error, flags.conflictExitCode);
     }
-    await Promise.race([client.close({ graceMs: 0 }), pause(RELEASE_MS)]);
+    await leaveQueue(client);
     ending = await signals.withdrawal;
   }
   await signals.stop();
@@ -92,50 +86,23 @@ export async function run(name: string, words: readonly string[], flags: RunFlag
   process.exit(ending.exitCode);
 }
 
-async function obtain(
-  client: Holdfast,
-  name: string,
-  flags: RunFlags,
-  withdrawn: AbortSignal,
-  say: Say,
-): Promise<Lock> {
-  const waitMs = flags.wait ?? (flags.keep === undefined ? Infinity : 0);
-  const unreachable = new AbortController();
-  if (waitMs > 0) {
-    // The wait survives restarts of the service, but a service that is unreachable from the start is an
-    // error.
-    client.get(name).then(
-      ({ held, holders }) => {
-        const owner = holders[0]?.owner;
-        if (held && process.stderr.isTTY) {
-          say(`waiting for ${quoted(name)}${owner ? `, held by ${quoted(owner)}` : ''}`);
-        }
-      },
-      (error: unknown) => error instanceof UnavailableError && unreachable.abort(error),
-    );
-  }
-  return client.acquire(name, {
-    ttlMs: flags.ttl,
-    waitMs,
-    mode: modeOf(flags),
-    limit: flags.limit,
-    permits: flags.permits,
-    owner: flags.owner ?? defaultOwner(),
-    lockDelayMs: LOCK_DELAY_MS,
-    signal: AbortSignal.any([withdrawn, unreachable.signal]),
-  });
+/** Closing the client withdraws its wait, which could otherwise be granted after the exit. */
+async function leaveQueue(client: Holdfast): Promise<void> {
+  await Promise.race([client.close({ graceMs: 0 }), pause(RELEASE_MS)]);
 }
 
 class Holding {
   private readonly lock: Lock;
+  private readonly firing: Firing | undefined;
   private readonly job: Job;
   private readonly flags: RunFlags;
   private readonly say: Say;
   private readonly graceMs: number;
   private readonly guarding: Guarding;
 
-  constructor(lock: Lock, job: Job, flags: RunFlags, say: Say) {
+  constructor({ lock, firing }: Turn, job: Job, flags: RunFlags, say: Say) {
     this.lock = lock;
+    this.firing = firing;
     this.job = job;
     this.flags = flags;
     this.say = say;
@@ -151,7 +118,7 @@ class Holding {
   /** Resolves once the command and its descendants have ended, and the lock is released or kept. */
   async run(): Promise<Ending> {
     const { signals, inheritance } = this.job;
-    const { keep, lostExitCode } = this.flags;
+    const { lostExitCode } = this.flags;
     const { ending, survivors } = await this.runCommand();
     const isLost = this.isLost;
     await this.guarding.stop();
@@ -163,10 +130,35 @@ class Holding {
       return { exitCode: lostExitCode };
     }
     if (unkillable) this.say(unkillable);
-    const wasHeld = await (ending.exitCode === 0 && keep !== undefined
-      ? this.finish(() => this.lock.renew({ ttlMs: keep }), `kept for ${showDuration(keep)}`)
-      : this.finish(() => this.lock.release(), 'released'));
+    const wasHeld = await (ending.exitCode === 0 ? this.finishSuccess() : this.release());
     return wasHeld ? signals.endingAfter(ending) : { exitCode: lostExitCode };
+  }
+
+  /** Returns false if the lock turns out to have been lost. */
+  private async finishSuccess(): Promise<boolean> {
+    const { keep } = this.flags;
+    if (this.firing) {
+      await this.recordSuccess(this.firing);
+      await this.release();
+      return true;
+    }
+    if (keep === undefined) return this.release();
+    return this.finish(() => this.lock.renew({ ttlMs: keep }), `kept for ${showDuration(keep)}`);
+  }
+
+  /** In an outage the record is tried for a whole TTL, which a signal cuts short. */
+  private async recordSuccess(firing: Firing): Promise<void> {
+    const problem = await Promise.race([
+      firing.recordSuccess(this.lock).catch((error: Error) => error.message),
+      aborted(this.job.signals.withdrawn, this).then(() =>
+        pause(RELEASE_MS, 'the command has succeeded, but may run again, because that was not recorded'),
+      ),
+    ]);
+    if (problem) this.say(printable(problem));
+  }
+
+  private release(): Promise<boolean> {
+    return this.finish(() => this.lock.release(), 'released');
   }
 
   private loss(): string {

@@ -25,7 +25,9 @@ type command struct {
 	URLs, Names                           []string
 	TimeoutMs, TTLMs, WaitMs, LockDelayMs time.Duration
 	KeepMs                                time.Duration
-	Shared                                bool
+	Shared, HasWait, Fails                bool
+	Key                                   string
+	Work                                  int
 	Limit, Permits                        int
 	Metadata                              json.RawMessage
 	FencingToken                          uint64
@@ -137,6 +139,8 @@ func perform(ctx context.Context, c command) (any, error) {
 	case "nextTerm":
 		term, err, _ := target.(campaign).next()
 		return store(c, term), err
+	case "work", "once", "started", "endWork":
+		return performOnce(ctx, target, c)
 	case "resign":
 		target.(campaign).stop()
 		return nil, nil

@@ -168,9 +168,18 @@ final class Claim {
     lose("not_held");
   }
 
+  /** Returns whether the claim was lost only to a close, which has not released it yet. */
+  boolean isInGrace() {
+    return needsRelease && msLeft() == 0 && end.get().reason().equals("closed");
+  }
+
   /** Unless {@code keepMs} is 0, a claim that is still held gets a last renewal instead. */
   void release(long keepMs, Outcome<Void> outcome) {
     boolean wasHeld = msLeft() > 0 && endWith(RELEASED);
+    if (keepMs > 0 && isInGrace()) {
+      keepInGrace(keepMs, outcome);
+      return;
+    }
     // After a close the JVM may exit next, so that release is awaited too.
     if (!needsRelease || !(wasHeld || end.get().reason().equals("closed"))) {
       discard();
@@ -196,6 +205,21 @@ final class Claim {
     }
     skipRelease();
     stopRenewing();
+  }
+
+  /** The claim stays with the keeper until the response, so that the close waits for it. */
+  private void keepInGrace(long keepMs, Outcome<Void> outcome) {
+    skipRelease();
+    grant.keep(
+        keepMs,
+        (wasGone, error) -> {
+          if (error == null) {
+            // The keep proves that the claim held until now.
+            end.set(RELEASED);
+          }
+          stopRenewing();
+          outcome.settle(null, wasGone ? loss() : error);
+        });
   }
 
   /** Releases in the background. The service may keep a claim for longer than it was trusted. */

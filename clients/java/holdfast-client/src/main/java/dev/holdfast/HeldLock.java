@@ -72,7 +72,8 @@ public final class HeldLock extends Held {
   /**
    * Like {@link #release}, but leaves the lock held for 1 s to 24 h from now, so that nobody
    * repeats the work. The JVM may exit meanwhile, and closing this object does nothing. Zero
-   * releases the lock. A lock in a session can't be kept.
+   * releases the lock. A lock in a session can't be kept. It also works during the grace period of
+   * {@link Holdfast#close}, although the lock has signalled its loss.
    *
    * @throws UnavailableException if no response came; the lock may then end with its old TTL
    */

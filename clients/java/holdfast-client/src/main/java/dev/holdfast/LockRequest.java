@@ -27,6 +27,10 @@ public final class LockRequest<T extends Held> {
     default HoldfastLock asLock(LockRequest<T> request) {
       throw badRequest("asLock needs a single lock, not a group");
     }
+
+    default Firing firing(String key, Params params, long keepMs) {
+      throw badRequest("once needs a single lock, not a group");
+    }
   }
 
   private record One(Keeper keeper, String name) implements Target<HeldLock> {
@@ -38,6 +42,11 @@ public final class LockRequest<T extends Held> {
     @Override
     public HoldfastLock asLock(LockRequest<HeldLock> request) {
       return new HoldfastLock(keeper, name, request);
+    }
+
+    @Override
+    public Firing firing(String key, Params params, long keepMs) {
+      return new Firing(keeper, name, key, params, keepMs);
     }
   }
 
@@ -158,7 +167,7 @@ public final class LockRequest<T extends Held> {
 
   /** Like {@link #acquire}, but waits without a limit by default. The lock is a term as leader. */
   public T elect() {
-    return target.acquire(params.waitMs() == UNSET ? params.withWait(Limits.FOREVER_MS) : params);
+    return target.acquire(patientParams());
   }
 
   /**
@@ -183,8 +192,35 @@ public final class LockRequest<T extends Held> {
     return target.asLock(this);
   }
 
+  /** Like {@link #once(String, Duration, Job)}, and remembers a success for 24 hours. */
+  public <E extends Exception> boolean once(String key, Job<E> job) throws E {
+    return once(key, Duration.ofMillis(Limits.TTL_MAX_MS), job);
+  }
+
+  /**
+   * Runs {@code job} on this thread for the firing that {@code key} names, such as its scheduled
+   * time, unless a caller in any process has done so successfully.
+   *
+   * <p>The first caller runs the job under this lock. The others wait, by default without a limit,
+   * and return as soon as it has succeeded. If it throws, loses the lock or dies, the next caller
+   * runs it. Firings of one name don't overlap.
+   *
+   * @param keep how long a success is remembered: 1 s to 24 h
+   * @return false if another caller has run the firing
+   * @throws HoldfastException with the code "not_recorded" if the success can't be recorded. Such a
+   *     firing can run again, like one whose process dies right after its job
+   */
+  public <E extends Exception> boolean once(String key, Duration keep, Job<E> job) throws E {
+    long keepMs = Checks.millis("keep", keep, Limits.TTL_MIN_MS, Limits.TTL_MAX_MS);
+    return target.firing(key, patientParams(), keepMs).run(requireNonNull(job, "job"));
+  }
+
   Message options() {
     return new Message(params.fields());
+  }
+
+  private Params patientParams() {
+    return params.waitMs() == UNSET ? params.withWait(Limits.FOREVER_MS) : params;
   }
 
   private LockRequest<T> withMode(String mode) {

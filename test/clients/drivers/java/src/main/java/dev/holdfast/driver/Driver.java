@@ -78,6 +78,10 @@ public final class Driver {
       case "campaign" -> keep(new Candidate(request(target)));
       case "nextTerm" -> keep(((Candidate) target).nextTerm());
       case "resign" -> run(((Candidate) target)::resign);
+      case "work" -> keep(new Work());
+      case "once" -> once(request(target), (Work) OBJECTS.get(number("work", 0)));
+      case "started" -> keep(((Work) target).started.join());
+      case "endWork" -> ((Work) target).fails.complete((Boolean) command.get("fails"));
       case "renew" -> run(() -> renew((HeldLock) target));
       case "open" -> keep(open());
       case "session" -> keep(client.session(duration("ttlMs")));
@@ -156,6 +160,11 @@ public final class Driver {
     } else {
       client.close();
     }
+  }
+
+  private boolean once(LockRequest<?> request, Work work) {
+    String key = string("key");
+    return has("keepMs") ? request.once(key, duration("keepMs"), work) : request.once(key, work);
   }
 
   private HeldLock adopt(Holdfast client) {

@@ -1,0 +1,81 @@
+/** Waits until it is the turn of `holdfast run`, and says whom it waits for. */
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { type Holdfast, type Lock, UnavailableError } from '../../../client/index.ts';
+import { markerOf } from '../../../client/marker.ts';
+import { Firing } from '../../../client/once.ts';
+import { defaultOwner, modeOf } from '../service.ts';
+import { quoted } from '../text.ts';
+
+export interface TurnFlags {
+  /** In milliseconds, like all durations in these flags. */
+  readonly ttl: number;
+  readonly wait?: number;
+  readonly shared?: boolean;
+  readonly limit?: number;
+  readonly permits?: number;
+  readonly owner?: string;
+  readonly keep?: number;
+  /** The key of a firing. */
+  readonly once?: string;
+}
+
+export interface Turn {
+  readonly lock: Lock;
+  /** Present with `--once`. */
+  readonly firing?: Firing;
+}
+
+export type Say = (message: string) => void;
+
+/** After the lock is lost, it is not granted again for this long, which leaves time to kill the command. */
+const LOCK_DELAY_MS = 500;
+
+/** Returns undefined if another caller has run the firing. */
+export async function awaitTurn(
+  client: Holdfast,
+  name: string,
+  flags: TurnFlags,
+  withdrawn: AbortSignal,
+  say: Say,
+): Promise<Turn | undefined> {
+  const { ttl, wait, keep, once, limit, permits } = flags;
+  const mode = modeOf(flags);
+  const options = { ttlMs: ttl, owner: flags.owner ?? defaultOwner(), lockDelayMs: LOCK_DELAY_MS };
+  const ended = new AbortController();
+  const signal = AbortSignal.any([withdrawn, ended.signal]);
+  try {
+    if (once !== undefined) {
+      const marker = await markerOf(name, once);
+      const firing = new Firing(client, name, marker, { ...options, waitMs: wait, keepMs: keep, signal });
+      // Cron mails any output, and standing by is the normal case there.
+      if (process.stderr.isTTY && wait !== 0) void announceWait(client, name, signal, say);
+      const lock = await firing.awaitTurn();
+      return lock && { lock, firing };
+    }
+    const waitMs = wait ?? (keep === undefined ? Infinity : 0);
+    // Without a limit of its own, the wait would hide a wrong address for ever.
+    if (waitMs === Infinity) {
+      client.get(name).catch((error: unknown) => error instanceof UnavailableError && ended.abort(error));
+    }
+    const acquiring = client.acquire(name, { ...options, waitMs, mode, limit, permits, signal });
+    if (waitMs > 0) void announceWait(client, name, signal, say);
+    return { lock: await acquiring };
+  } finally {
+    ended.abort();
+  }
+}
+
+/** A holder alone is no reason to wait, because the lock may be shared. The queue is. */
+async function announceWait(client: Holdfast, name: string, signal: AbortSignal, say: Say): Promise<void> {
+  try {
+    for await (const { holders, queueLength } of client.watch(name, { signal })) {
+      if (queueLength === 0) continue;
+      // The grant may have arrived together with this state, and the queue is then behind this process.
+      await nextTurn(undefined, { signal });
+      const owner = holders[0]?.owner;
+      return say(`waiting for ${quoted(name)}${owner ? `, held by ${quoted(owner)}` : ''}`);
+    }
+  } catch {
+    // The acquire reports what is wrong.
+  }
+}

@@ -1,0 +1,76 @@
+/** How `holdfast run` waits: `--once`, the message about the holder, and an outage at its start. */
+import { describe, expect, it } from 'vitest';
+import { until } from '../../../harness/patience.ts';
+import { Relay } from '../../client/live/relay.ts';
+import { useServer } from '../../client/live/server.ts';
+import { Started } from './started.ts';
+
+const live = useServer();
+
+const start = (...args: string[]): Started => new Started(live.server.url, ['run', ...args]);
+
+async function outcomeOf(started: Started): Promise<{ code: number | null; output: string }> {
+  return { code: (await started.exited).code, output: started.stdout + started.stderr };
+}
+
+function untilQueued(name: string, count: number): Promise<unknown> {
+  const client = live.client();
+  return until(async () => (await client.get(name)).queueLength === count);
+}
+
+describe.concurrent('the wait of holdfast run', () => {
+  it('--once passes a failed firing on, and is quiet after its success', async () => {
+    const machine = (script: string, ...flags: string[]) =>
+      start('firing', '--once', 'monday', ...flags, '--', 'sh', '-c', script);
+    const failing = machine('echo first; read line; exit 3');
+    await failing.waitForOutput(/first/);
+    const second = machine('echo second', '--keep', '1h');
+    await untilQueued('firing', 1);
+    const third = machine('echo third', '--keep', '1h');
+    await untilQueued('firing', 2);
+    expect(await machine('echo never', '--wait', '0').exited).toMatchObject({ code: 75 });
+    failing.process.stdin!.end();
+    expect(await Promise.all([failing, second, third].map(outcomeOf))).toEqual([
+      { code: 3, output: 'first\n' },
+      { code: 0, output: 'second\n' },
+      { code: 0, output: '' },
+    ]);
+    const client = live.client();
+    expect(await client.get('firing')).toMatchObject({ held: false, queueLength: 0 });
+    const [{ expiresInMs }] = (await client.get('firing#once=monday')).holders;
+    expect(Math.ceil(expiresInMs / 3_600_000)).toBe(1);
+  });
+
+  it.for([
+    [['--once', ''], /key of a firing/],
+    [['--once', 'monday', '--shared'], /cannot be used with/],
+    [['--once', 'monday', '--limit', '2'], /cannot be used with/],
+  ] as const)('rejects %j', async ([flags, message]) => {
+    const outcome = await outcomeOf(start('rejected', ...flags, '--', 'echo', 'ran'));
+    expect(outcome).toEqual({ code: 64, output: expect.stringMatching(message) });
+  });
+
+  it('says once whom it waits for, and only if it waits', async () => {
+    const lock = await live.client({ owner: 'web-1' }).acquire('announced', { mode: 'shared' });
+    expect(await outcomeOf(start('announced', '--shared', '--', 'true'))).toEqual({ code: 0, output: '' });
+    const waiting = start('announced', '--', 'true');
+    await waiting.waitForOutput(/waiting/);
+    await live.client().tryAcquire('announced', { waitMs: 50 });
+    await lock.release();
+    await waiting.exited;
+    expect(waiting.stderr).toBe('holdfast: waiting for "announced", held by "web-1"\n');
+  });
+
+  it('outlasts an outage at its start if it has --wait or --once', async ({ onTestFinished }) => {
+    const relay = await Relay.start(live.server.port);
+    onTestFinished(() => relay.stop());
+    relay.ownResponse = 'HTTP/1.1 502 Bad Gateway\r\ncontent-length: 0\r\n\r\n';
+    const job = (...flags: string[]) => start('outage', '--url', relay.url, ...flags, '--', 'echo', 'ran');
+    const patient = [job('--wait', '1h'), job('--once', 'monday')];
+    // Its timeout starts last, so those of the others have passed when it gives up.
+    await until(() => relay.ownResponses >= 8);
+    expect(await job().exited).toMatchObject({ code: 69 });
+    relay.ownResponse = undefined;
+    for (const one of patient) expect([(await one.exited).code, one.stdout]).toEqual([0, 'ran\n']);
+  });
+});
