@@ -1,6 +1,6 @@
 /** Builds JSON requests as the front does. */
 import { ANONYMOUS, CallerBytes } from '../../src/protocol/caller.ts';
-import { type Fields, Place } from '../../src/protocol/json/fields.ts';
+import { type Fields, FieldSource } from '../../src/protocol/json/fields.ts';
 import { OpBuilder } from '../../src/protocol/json/request.ts';
 import { KeyedTokens } from '../../src/protocol/keyed-token.ts';
 
@@ -12,18 +12,18 @@ export const SOMEBODY = new CallerBytes({ namespace: 'team-a', principal: 'ci' }
 export function build(
   kind: number,
   fields: Fields,
-  source: Place = Place.socket,
+  source: FieldSource = FieldSource.socket,
   caller: CallerBytes = ANONYMOUS,
 ): OpBuilder {
   const builder = new OpBuilder();
   builder.begin(kind, '', caller);
-  if (source === Place.body) builder.nameBytes(Buffer.from('a'), 'path/name');
+  if (source === FieldSource.body) builder.nameBytes(Buffer.from('a'), 'path/name');
   builder.fields(fields, source, ['op']);
   builder.end(KEYED_TOKENS);
   return builder;
 }
 
-export function pointers(kind: number, fields: Fields, source: Place = Place.socket): string[] {
+export function pointers(kind: number, fields: Fields, source: FieldSource = FieldSource.socket): string[] {
   return build(kind, fields, source).problems.map(({ pointer }) => pointer);
 }
 

@@ -2,18 +2,18 @@
 import { describe, expect, test } from 'vitest';
 import { Kind, KindFlag, OpFlag } from '../../src/platform/op.ts';
 import { ANONYMOUS } from '../../src/protocol/caller.ts';
-import { type Fields, Place } from '../../src/protocol/json/fields.ts';
+import { type Fields, FieldSource } from '../../src/protocol/json/fields.ts';
 import { OpBuilder } from '../../src/protocol/json/request.ts';
 import { build, KEYED_TOKENS, PACKED, pointers, SOMEBODY, textOf, TOKEN } from './building.ts';
 
 test('keys of locks and sessions begin with the namespace, and ops carry the principal', () => {
-  const lock = build(Kind.acquire, { name: 'größe' }, Place.socket, SOMEBODY);
+  const lock = build(Kind.acquire, { name: 'größe' }, FieldSource.socket, SOMEBODY);
   expect(textOf(lock, lock.op.keyAt, lock.op.keyLength)).toBe('team-a\0größe');
   expect([lock.op.namespaceLength, lock.quotedName]).toEqual([7, '"größe"']);
-  const inPath = build(Kind.get, {}, Place.body, SOMEBODY);
+  const inPath = build(Kind.get, {}, FieldSource.body, SOMEBODY);
   expect(textOf(inPath, inPath.op.keyAt, inPath.op.keyLength)).toBe('team-a\0a');
   expect(inPath.quotedName).toBe('"a"');
-  const session = build(Kind.sessionRenew, { sessionId: 's'.repeat(22) }, Place.socket, SOMEBODY);
+  const session = build(Kind.sessionRenew, { sessionId: 's'.repeat(22) }, FieldSource.socket, SOMEBODY);
   expect(textOf(session, session.op.keyAt, session.op.keyLength)).toBe(`team-a\0\x01${'s'.repeat(22)}`);
   for (const built of [lock, inPath, session]) {
     expect(textOf(built, built.op.principalAt, built.op.principalLength)).toBe('ci');
@@ -21,7 +21,7 @@ test('keys of locks and sessions begin with the namespace, and ops carry the pri
   }
   const builder = lock;
   builder.begin(Kind.get, '', ANONYMOUS);
-  builder.fields({ name: 'b' }, Place.socket, []);
+  builder.fields({ name: 'b' }, FieldSource.socket, []);
   expect(builder.op).toMatchObject({ principalLength: 0, namespaceLength: 0, keyLength: 1 });
 });
 
@@ -34,10 +34,10 @@ test('an op retains nothing from the previous request', () => {
     sessionId: TOKEN,
     idempotencyKey: 'k',
   };
-  const builder = build(Kind.acquire, fields, Place.socket, SOMEBODY);
+  const builder = build(Kind.acquire, fields, FieldSource.socket, SOMEBODY);
   expect(builder.op.flags).toBe(OpFlag.full | KindFlag.keyed.bit);
   builder.begin(Kind.acquire, '', ANONYMOUS);
-  builder.fields({ name: 'a' }, Place.socket, []);
+  builder.fields({ name: 'a' }, FieldSource.socket, []);
   builder.end(KEYED_TOKENS);
   expect([builder.op.isPlain, builder.op.flags, builder.sessionId]).toEqual([true, OpFlag.full, '']);
 });
@@ -50,7 +50,7 @@ describe('sessions', () => {
     expect(op.bytes.subarray(op.keyAt, op.keyAt + op.keyLength)).toEqual(Buffer.from([1, ...PACKED]));
     expect(op.bytes.subarray(op.tokenAt, op.tokenAt + op.tokenLength)).toEqual(PACKED);
     expect(textOf(own, op.ownerAt, op.ownerLength)).toBe('me');
-    const made = build(Kind.sessionOpen, {}, Place.socket, SOMEBODY);
+    const made = build(Kind.sessionOpen, {}, FieldSource.socket, SOMEBODY);
     expect(made.sessionId).toMatch(/^[0-9a-f]{8}-[0-9a-f]{4}-4/);
     const id = Buffer.from(made.sessionId.replaceAll('-', ''), 'hex');
     expect(made.op.bytes.subarray(made.op.tokenAt, made.op.tokenAt + 16)).toEqual(id);
@@ -64,12 +64,12 @@ describe('sessions', () => {
     const builder = new OpBuilder();
     builder.begin(Kind.sessionGet, '', ANONYMOUS);
     builder.session(TOKEN, 'path/id');
-    builder.fields({}, Place.body, []);
+    builder.fields({}, FieldSource.body, []);
     builder.end();
     expect([builder.problems, builder.op.keyLength, builder.op.tokenLength]).toEqual([[], 17, 0]);
     builder.begin(Kind.sessionEnd, '', ANONYMOUS);
     builder.session('short', 'path/id');
-    builder.fields({ ttlMs: 5_000 }, Place.body, []);
+    builder.fields({ ttlMs: 5_000 }, FieldSource.body, []);
     expect(builder.problems.map(({ pointer }) => pointer)).toEqual(['path/id', '/ttlMs']);
   });
 
@@ -92,7 +92,7 @@ describe('Idempotency-Key', () => {
     builder.begin(Kind.acquire, '', SOMEBODY);
     builder.nameBytes(Buffer.from('a'), 'path/name');
     builder.idempotencyKeyHeader(header);
-    builder.fields({}, Place.body, []);
+    builder.fields({}, FieldSource.body, []);
     builder.end(KEYED_TOKENS);
     return builder;
   };
@@ -104,8 +104,8 @@ describe('Idempotency-Key', () => {
     const fields = { name: 'a', idempotencyKey: 'job "7" \\' };
     for (const built of [
       keyOf('"job \\"7\\" \\\\"'),
-      build(Kind.acquire, fields, Place.item, SOMEBODY),
-      build(Kind.acquire, fields, Place.socket, SOMEBODY),
+      build(Kind.acquire, fields, FieldSource.item, SOMEBODY),
+      build(Kind.acquire, fields, FieldSource.socket, SOMEBODY),
     ]) {
       const { op } = built;
       expect(built.problems).toEqual([]);
@@ -139,7 +139,7 @@ describe('Idempotency-Key', () => {
     expect(pointers(Kind.renew, { name: 'a', lockToken: TOKEN, idempotencyKey: 'k' })).toEqual([
       '/idempotencyKey',
     ]);
-    expect(pointers(Kind.acquire, { idempotencyKey: 'k' }, Place.body)).toEqual(['/idempotencyKey']);
+    expect(pointers(Kind.acquire, { idempotencyKey: 'k' }, FieldSource.body)).toEqual(['/idempotencyKey']);
   });
 
   test('is rejected together with a lock token, or without the secret', () => {
@@ -147,7 +147,7 @@ describe('Idempotency-Key', () => {
     expect(pointers(Kind.acquire, both)).toEqual(['/idempotencyKey']);
     const builder = new OpBuilder();
     builder.begin(Kind.acquire, '', ANONYMOUS);
-    builder.fields({ name: 'a', idempotencyKey: 'k' }, Place.item, []);
+    builder.fields({ name: 'a', idempotencyKey: 'k' }, FieldSource.item, []);
     builder.end();
     expect(builder.problems.map(({ pointer }) => pointer)).toEqual(['/idempotencyKey']);
   });
@@ -159,7 +159,7 @@ describe('a forced release', () => {
     builder.begin(Kind.force, '', ANONYMOUS);
     builder.nameBytes(Buffer.from('a'), 'path/name');
     builder.force(new Map(Object.entries(given)));
-    builder.fields({}, Place.body, []);
+    builder.fields({}, FieldSource.body, []);
     builder.end();
     return builder;
   };

@@ -19,7 +19,7 @@ import { Kind, KindFlag, Op } from '../../platform/op.ts';
 import { nextBackoffMs } from '../../platform/backoff.ts';
 import type { OpResponse } from '../../protocol/binary/response.ts';
 import type { CallerBytes } from '../../protocol/caller.ts';
-import { Place } from '../../protocol/json/fields.ts';
+import { FieldSource } from '../../protocol/json/fields.ts';
 import { type JsonRequest, OpBuilder } from '../../protocol/json/request.ts';
 import { RetryOn, type InternalCalls } from './internal-calls.ts';
 import type { Connections } from '../connections/connections.ts';
@@ -71,7 +71,7 @@ export class Orphans {
   release({ quotedName, lockToken }: JsonRequest, caller: CallerBytes): void {
     builder.clear();
     builder.begin(Kind.release, '', caller);
-    builder.fields({ name: JSON.parse(quotedName), lockToken }, Place.item, []);
+    builder.fields({ name: JSON.parse(quotedName), lockToken }, FieldSource.item, []);
     builder.end();
     const { bytes, keyAt, keyLength, namespaceLength } = builder.op;
     const slot = this.calls.slots.slotOfKey(bytes, keyAt, keyLength, namespaceLength);

@@ -5,7 +5,7 @@ import { ACQUIRE_OPTIONS, OPTIONS_BY_NAME } from '../acquire-options.ts';
 export type Fields = Readonly<Record<string, unknown>>;
 
 /** Where the fields of an op come from. */
-export const Place = {
+export const FieldSource = {
   /** An HTTP body: name, id and token come from the path and the headers. */
   body: 0,
   /** An item of a batch. */
@@ -15,7 +15,7 @@ export const Place = {
   /** A request on a WebSocket whose subprotocol has `sentOnce`. */
   socketWithSentOnce: 3,
 } as const;
-export type Place = (typeof Place)[keyof typeof Place];
+export type FieldSource = (typeof FieldSource)[keyof typeof FieldSource];
 
 /** The ops of a batch. */
 export const JSON_OPS: ReadonlyMap<string, number> = new Map([
@@ -76,11 +76,11 @@ const SOCKET: Readonly<Record<string, number>> = {
 };
 
 /** Returns '' if an op of this kind accepts `field` from this source, and an error message otherwise. */
-export function fieldRejection(kind: number, source: Place, field: string): string {
-  if (source === Place.socketWithSentOnce && kind === Kind.release && field === 'sentOnce') return '';
-  const fields = source === Place.body ? BODY : SOCKET;
+export function fieldRejection(kind: number, source: FieldSource, field: string): string {
+  if (source === FieldSource.socketWithSentOnce && kind === Kind.release && field === 'sentOnce') return '';
+  const fields = source === FieldSource.body ? BODY : SOCKET;
   if (!Object.hasOwn(fields, field) || (fields[field] & (1 << kind)) === 0) return 'unknown field';
-  return source === Place.item && OPTIONS_BY_NAME.get(field)?.isNotInBatches
+  return source === FieldSource.item && OPTIONS_BY_NAME.get(field)?.isNotInBatches
     ? `an op in a batch cannot have ${field}`
     : '';
 }

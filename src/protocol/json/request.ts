@@ -13,7 +13,7 @@ import {
   OPTIONS_BY_NAME,
 } from '../acquire-options.ts';
 import { ANONYMOUS, type CallerBytes } from '../caller.ts';
-import { fieldRejection, type Fields, type Place } from './fields.ts';
+import { fieldRejection, type Fields, type FieldSource } from './fields.ts';
 import { type JsonScan, ScannedText } from './scan.ts';
 import type { KeyedTokens } from '../keyed-token.ts';
 import { Scratch } from '../scratch.ts';
@@ -166,7 +166,7 @@ export class OpBuilder {
   }
 
   /** Reads all fields except those in `skip`, which the caller has read. */
-  fields(fields: Fields, source: Place, skip: readonly string[]): void {
+  fields(fields: Fields, source: FieldSource, skip: readonly string[]): void {
     for (const field of Object.keys(fields)) {
       if (skip.includes(field)) continue;
       const rejection = fieldRejection(this.op.kind, source, field);

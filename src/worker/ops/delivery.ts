@@ -42,6 +42,9 @@ export interface RoundTimes {
   readonly returnedAt: number;
 }
 
+/** What is known about the effects of a round that has failed. */
+export type Effects = 'not committed' | 'maybe committed';
+
 const { CONNECTION, START, END, STATE, SLOT, ROW, TTL, EXPIRES_AT, TICKET_WORDS } = TicketField;
 const { RECEIVED_AT, SINCE, FENCING_TOKEN, PROMISED, TICKET_DOUBLES } = TicketField;
 const { startsTtl: STARTS_TTL, promisesClaim: PROMISES_CLAIM, hasTimes: HAS_TIMES } = ResponseFlag;
@@ -107,15 +110,14 @@ export class Delivery {
 
   /**
    * Sends an error for each response that has been awaited since `before` or earlier.
-   * @param code for ops without an effect, and for all ops if `certain`; the others get outcome_unknown
-   * @param certain whether the round's effects are certainly not in the journal
+   * @param code for the ops that certainly had no effect; the others get outcome_unknown
    */
-  fail(round: Round, code: number, certain: boolean, before: number, now: number): void {
+  fail(round: Round, code: number, effects: Effects, before: number, now: number): void {
     if (round.waiting === 0) return;
     for (let i = 0; i < round.count; i++) {
       const state = round.words[i * TICKET_WORDS + STATE];
       if (state & SENT || round.doubles[i * TICKET_DOUBLES + SINCE] > before) continue;
-      const unknown = !certain && (state & ResponseFlag.hasEffect) !== 0;
+      const unknown = effects === 'maybe committed' && (state & ResponseFlag.hasEffect) !== 0;
       this.replace(round, i, unknown ? CODES.outcome_unknown.wire : code);
     }
     this.send(round, before, now);

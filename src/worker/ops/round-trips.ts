@@ -30,7 +30,7 @@ import { Pipeline, type PipelineOwner, type Trip } from '../term/pipeline.ts';
 import type { ShardWith } from '../term/shard-with.ts';
 import { type CommitEnd, type EntryBytes, type Term, TermAbandoned } from '../term/term.ts';
 import type { AttachedClients } from './attached-clients.ts';
-import type { Delivery } from './delivery.ts';
+import type { Delivery, Effects } from './delivery.ts';
 import { Round } from './responses/round.ts';
 import type { SlotRegistry } from './slots/slot-registry.ts';
 
@@ -164,8 +164,8 @@ export class RoundTrips implements PipelineOwner<SentRound> {
     this.trail?.reset();
     const now = this.host.clock.now();
     for (const { round } of pipeline?.trips ?? [])
-      this.host.delivery.fail(round, CODES.shard_unavailable.wire, false, now, now);
-    this.fail(this.open, true);
+      this.host.delivery.fail(round, CODES.shard_unavailable.wire, 'maybe committed', now, now);
+    this.fail(this.open, 'not committed');
   }
 
   /** Makes the next commit due, since the term's record is written with each commit. */
@@ -283,8 +283,8 @@ export class RoundTrips implements PipelineOwner<SentRound> {
     // Not the longer limit of a shard over several regions: the front and the peers don't wait that long.
     if (this.phase.name === 'in term' && this.inFlightMs(now) > LIMITS.stallMs) {
       for (const { round } of this.phase.pipeline.trips)
-        this.host.delivery.fail(round, CODES.shard_unavailable.wire, false, before, now);
-      this.host.delivery.fail(this.open, CODES.shard_unavailable.wire, false, before, now);
+        this.host.delivery.fail(round, CODES.shard_unavailable.wire, 'maybe committed', before, now);
+      this.host.delivery.fail(this.open, CODES.shard_unavailable.wire, 'maybe committed', before, now);
     }
     if (this.inDoubtMs(now) > this.shard.limits.commitTimeoutMs)
       this.shard.report.commitFailed(this.doubt?.cause);
@@ -373,7 +373,7 @@ export class RoundTrips implements PipelineOwner<SentRound> {
     }
     // The round has left the pipeline, so it fails only below, where it may be certain that it had no effect.
     if (this.currentTerm === sent.term) this.shard.loseTerm();
-    this.fail(sent.round, end === 'lost');
+    this.fail(sent.round, end === 'lost' ? 'not committed' : 'maybe committed');
     this.spare.push(sent.round);
   }
 
@@ -408,10 +408,10 @@ export class RoundTrips implements PipelineOwner<SentRound> {
     this.shard.proceed(returnedAt);
   }
 
-  /** Fails all responses of the round. `certain`: its entry is certainly not in the journal. */
-  private fail(round: Round, certain: boolean): void {
+  /** Fails all responses of the round. */
+  private fail(round: Round, effects: Effects): void {
     const now = this.host.clock.now();
-    this.host.delivery.fail(round, CODES.shard_unavailable.wire, certain, now, now);
+    this.host.delivery.fail(round, CODES.shard_unavailable.wire, effects, now, now);
     round.reset();
   }
 }

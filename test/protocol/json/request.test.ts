@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { KIND_NAMES, Kind, Mode, OpFlag } from '../../../src/platform/op.ts';
 import { ANONYMOUS } from '../../../src/protocol/caller.ts';
-import { type Fields, Place } from '../../../src/protocol/json/fields.ts';
+import { type Fields, FieldSource } from '../../../src/protocol/json/fields.ts';
 import { OpBuilder } from '../../../src/protocol/json/request.ts';
 import { build, PACKED, pointers, SOMEBODY, TOKEN } from '../building.ts';
 import {
@@ -166,9 +166,9 @@ test.each<[string, Fields]>([
 });
 
 test('an op of a batch does not wait', () => {
-  const { problems } = build(Kind.acquire, { name: 'a', waitMs: 0 }, Place.item);
+  const { problems } = build(Kind.acquire, { name: 'a', waitMs: 0 }, FieldSource.item);
   expect(problems).toEqual([{ pointer: '/waitMs', detail: 'an op in a batch cannot have waitMs' }]);
-  expect(pointers(Kind.get, { name: 'a', waitMs: 0 }, Place.item)).toEqual(['/waitMs']);
+  expect(pointers(Kind.get, { name: 'a', waitMs: 0 }, FieldSource.item)).toEqual(['/waitMs']);
 });
 
 test('metadata that is nested too deep for the stack is rejected like any that is too large', () => {
@@ -258,7 +258,7 @@ test('bodies: the published schemas accept exactly what the parser accepts', () 
       builder.begin(kind, '', ANONYMOUS);
       if (kind !== Kind.sessionOpen) builder.nameBytes(Buffer.from('a'), '');
       if (kind === Kind.renew) builder.token(TOKEN, '');
-      builder.fields(given as Fields, Place.body, []);
+      builder.fields(given as Fields, FieldSource.body, []);
       builder.end();
       const passes = builder.problems.length === 0;
       seen[passes ? 'good' : 'bad']++;
@@ -280,7 +280,7 @@ test('batch items: the published schema accepts exactly what the parser accepts'
       if (['.', '..'].includes(fields.name as string)) return;
       if (kind === Kind.verify && (fields.fencingToken !== undefined) === (fields.lockToken !== undefined))
         return;
-      const passes = build(kind, fields, Place.item).problems.length === 0;
+      const passes = build(kind, fields, FieldSource.item).problems.length === 0;
       seen[passes ? 'good' : 'bad']++;
       expect(passes).toBe(batchItem.safeParse(fields).success);
     }),
@@ -298,7 +298,7 @@ test('no JSON value is misread or crashes the parser', () => {
       fc.constantFrom(ANONYMOUS, SOMEBODY),
       (op, given, caller) => {
         const kind = KIND_NAMES.indexOf(op as (typeof KIND_NAMES)[number]);
-        const builder = build(kind, given, Place.socket, caller);
+        const builder = build(kind, given, FieldSource.socket, caller);
         if (builder.problems.length > 0) return;
         const length = builder.op.keyLength - builder.op.namespaceLength;
         if (op.startsWith('session.')) {

@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { Kind, type Op, OpFlag } from '../../../src/platform/op.ts';
-import { type Fields, Place, SOCKET_OPS } from '../../../src/protocol/json/fields.ts';
+import { type Fields, FieldSource, SOCKET_OPS } from '../../../src/protocol/json/fields.ts';
 import { OpBuilder } from '../../../src/protocol/json/request.ts';
 import { scan } from '../../../src/protocol/json/scan.ts';
 import { keepFrame, KeptRequest } from '../../../src/protocol/json/kept-request.ts';
@@ -86,7 +86,7 @@ function general(request: Fields): OpBuilder {
   const builder = new OpBuilder();
   const kind = SOCKET_OPS.get(request.op as string)!;
   builder.begin(kind, '', SOMEBODY);
-  builder.fields(request, Place.socketWithSentOnce, ['id', 'op', 'traceparent']);
+  builder.fields(request, FieldSource.socketWithSentOnce, ['id', 'op', 'traceparent']);
   builder.end();
   if (kind === Kind.acquire && !('lockToken' in request)) builder.op.flags |= OpFlag.madeToken;
   return builder;
@@ -174,7 +174,7 @@ function compareBody(kind: number, body: string): boolean {
   for (const builder of builders) builder.begin(kind, '', SOMEBODY);
   const [scanned, expected] = builders;
   scanned.scannedBody(scan);
-  expected.fields(body === '' ? {} : (JSON.parse(body) as Fields), Place.body, []);
+  expected.fields(body === '' ? {} : (JSON.parse(body) as Fields), FieldSource.body, []);
   expect(expected.problems).toEqual([]);
   expect(fieldsOf(scanned.op)).toEqual(fieldsOf(expected.op));
   expect(scanned.request()).toEqual(expected.request());

@@ -8,7 +8,7 @@ import { KindFlag, Op, OpFlag } from '../../../src/platform/op.ts';
 import { parseRequest } from '../../../src/protocol/binary/request.ts';
 import { writeRequest } from '../../../loadtest/frames/write-request.ts';
 import { GrowingBytes } from '../../../src/protocol/bytes.ts';
-import { type Fields, Place } from '../../../src/protocol/json/fields.ts';
+import { type Fields, FieldSource } from '../../../src/protocol/json/fields.ts';
 import { OpBuilder } from '../../../src/protocol/json/request.ts';
 import { KeyedTokens } from '../../../src/protocol/keyed-token.ts';
 import { fillOp, type Request, tokenBytes } from '../actors/request.ts';
@@ -50,7 +50,7 @@ function isJson({ name, session }: Request, flags: number): boolean {
 function parseJson(kind: number, fields: Fields, { caller }: Identity): Op {
   builder.clear();
   builder.begin(kind, '', caller);
-  builder.fields(JSON.parse(JSON.stringify(fields)) as Fields, Place.socketWithSentOnce, []);
+  builder.fields(JSON.parse(JSON.stringify(fields)) as Fields, FieldSource.socketWithSentOnce, []);
   builder.end(keyedTokens);
   if (builder.problems.length > 0) throw new Error(JSON.stringify({ fields, problems: builder.problems }));
   return builder.op;

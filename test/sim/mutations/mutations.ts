@@ -110,7 +110,7 @@ export const MUTATIONS: readonly Mutation[] = [
   {
     name: 'a term that is lost forgets the requests of its last round trip',
     file: 'src/worker/ops/round-trips.ts',
-    find: '      this.host.delivery.fail(round, CODES.shard_unavailable.wire, false, now, now);\n',
+    find: "      this.host.delivery.fail(round, CODES.shard_unavailable.wire, 'maybe committed', now, now);\n",
     replace: '      void now;\n',
     profile: 'leases',
     seeds: 100,

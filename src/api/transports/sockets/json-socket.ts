@@ -20,7 +20,7 @@ import {
 import { JSON_FRAMES } from '../../../protocol/frame-format.ts';
 import { detailOf, renderFault, renderUnknown } from '../../../protocol/json/response.ts';
 import { renderPush } from '../../../protocol/json/event.ts';
-import { type Fields, Place, SOCKET_OPS } from '../../../protocol/json/fields.ts';
+import { type Fields, FieldSource, SOCKET_OPS } from '../../../protocol/json/fields.ts';
 import { type JsonRequest, OpBuilder } from '../../../protocol/json/request.ts';
 import { scan } from '../../../protocol/json/scan.ts';
 import { FREQUENT_BYTES_MAX, keepFrame, KeptRequest } from '../../../protocol/json/kept-request.ts';
@@ -293,7 +293,7 @@ export class JsonSocket implements Connection, RequestHost {
     }
     builder.clear();
     builder.begin(kind, '', this.arrival.identity.caller);
-    builder.fields(fields, this.hasSentOnce ? Place.socketWithSentOnce : Place.socket, SKIPPED);
+    builder.fields(fields, this.hasSentOnce ? FieldSource.socketWithSentOnce : FieldSource.socket, SKIPPED);
     builder.end(this.context.keyedTokens);
     if (builder.problems.length > 0)
       return this.rejected(clientId, 'the request is malformed', builder.problems, inArray);

@@ -20,7 +20,7 @@ import { isRenewal, isUpkeep, Kind, type Op } from '../../../../platform/op.ts';
 import { OpResponse, type ResponseBytes, readResponse } from '../../../../protocol/binary/response.ts';
 import type { CallerBytes } from '../../../../protocol/caller.ts';
 import { detailOf, renderFault, renderOutcome, renderUnknown } from '../../../../protocol/json/response.ts';
-import { type Fields, JSON_OPS, Place } from '../../../../protocol/json/fields.ts';
+import { type Fields, JSON_OPS, FieldSource } from '../../../../protocol/json/fields.ts';
 import { type JsonRequest, OpBuilder } from '../../../../protocol/json/request.ts';
 import { AtomicExchange } from './atomic-exchange.ts';
 import type { Connection } from '../../../connections/connections.ts';
@@ -161,7 +161,7 @@ function buildItem(context: HttpContext, item: unknown, i: number, caller: Calle
   if (kind === undefined)
     return builder.problem(`${pointer}/op`, `must be one of ${[...JSON_OPS.keys()].join(', ')}`);
   builder.begin(kind, pointer, caller);
-  builder.fields(fields, Place.item, ITEM_SKIPPED);
+  builder.fields(fields, FieldSource.item, ITEM_SKIPPED);
   builder.end(context.keyedTokens);
 }
 

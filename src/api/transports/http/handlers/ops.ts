@@ -14,7 +14,7 @@ import {
 } from '../../../../protocol/binary/response.ts';
 import { needsLockToken } from '../../../../protocol/field-checks.ts';
 import { renderOutcome, renderUnknown } from '../../../../protocol/json/response.ts';
-import { type Fields, Place } from '../../../../protocol/json/fields.ts';
+import { type Fields, FieldSource } from '../../../../protocol/json/fields.ts';
 import { type JsonRequest, OpBuilder } from '../../../../protocol/json/request.ts';
 import { scan } from '../../../../protocol/json/scan.ts';
 import type { KeyedTokens } from '../../../../protocol/keyed-token.ts';
@@ -130,7 +130,7 @@ function buildOne(
   if (idempotencyKey !== '') builder.idempotencyKeyHeader(idempotencyKey);
   if (force !== undefined) builder.force(force);
   if (fields === SCANNED) builder.scannedBody(scan);
-  else builder.fields(fields, Place.body, []);
+  else builder.fields(fields, FieldSource.body, []);
   const hasToken = fields === SCANNED ? builder.op.tokenLength !== 0 : 'lockToken' in fields;
   builder.end(context.keyedTokens);
   // If the client is gone when its wait is granted, and nobody else can know the token, the lock is
