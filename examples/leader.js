@@ -5,7 +5,7 @@
 import { fork } from 'node:child_process';
 import { EventEmitter, once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Holdfast, HoldfastError } from 'holdfast/client';
+import { Holdfast } from 'holdfast/client';
 
 const [, file, replicaName] = process.argv;
 await (replicaName ? replica(replicaName) : supervisor());
@@ -17,18 +17,22 @@ await (replicaName ? replica(replicaName) : supervisor());
  */
 async function replica(name) {
   const holdfast = new Holdfast({ url: process.env.HOLDFAST_URL ?? 'http://127.0.0.1:7420' });
-  process.once('SIGTERM', () => void holdfast.close());
+  const stop = new AbortController();
+  process.once('SIGTERM', () => stop.abort());
   console.log(`${name} campaigns.`);
   try {
-    // The body runs once for each term as leader. After a lost term, the loop campaigns again.
-    for await (const { fencingToken, signal } of holdfast.elect('scheduler', { ttlMs: 3_000 })) {
+    // The body runs once for each leadership, and the loop then campaigns again.
+    const campaign = holdfast.elect('scheduler', { ttlMs: 10_000, signal: stop.signal });
+    for await (const { fencingToken, ended } of campaign) {
       console.log(`${name} is the leader, with fencing token ${fencingToken}.`);
       process.send?.('elected');
-      while (!signal.aborted) await sleep(100); // Do the leader's work here, until the signal aborts.
+      while (!ended.aborted) await sleep(100); // Do the leader's work here, until `ended` aborts.
       console.log(`${name} stops leading.`);
     }
   } catch (error) {
-    if (!(error instanceof HoldfastError && error.code === 'closed')) throw error;
+    if (error !== stop.signal.reason) throw error;
+  } finally {
+    await holdfast.close();
   }
 }
 
@@ -44,7 +48,7 @@ async function supervisor() {
   for (const signal of ['SIGKILL', 'SIGTERM']) {
     await sleep(1_500);
     if (signal === 'SIGKILL')
-      console.log(`\nKilling ${name}. Its lock stays held until the TTL of 3 s ends.`);
+      console.log(`\nKilling ${name}. Its lock stays held until the TTL of 10 s ends.`);
     else console.log(`\nAsking ${name} to shut down. It releases its lock, so nobody waits for the TTL.`);
     const startedAt = performance.now();
     leader.kill(signal);

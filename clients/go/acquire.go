@@ -30,7 +30,7 @@ func (c *Client) TryAcquire(ctx context.Context, name string, options ...Acquire
 	return lock, err == nil, err
 }
 
-// Elect is like [Client.Acquire], but waits without a limit by default. The lock is one term as the leader.
+// Elect is like [Client.Acquire], but waits without a limit by default. The lock is one leadership.
 func (c *Client) Elect(ctx context.Context, name string, options ...AcquireOption) (*Lock, error) {
 	return c.Acquire(ctx, name, append([]AcquireOption{Wait(Forever)}, options...)...)
 }

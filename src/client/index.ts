@@ -20,6 +20,7 @@ export type { Lock, LockEvent, LockHandle, ReleaseOptions, RenewOptions } from '
 export type { CloseOptions } from './locks/closing.ts';
 export type { UsingOptions } from './locks/using.ts';
 export type { OnceOptions, OnceResult } from './once.ts';
+export type { Leadership } from './locks/election.ts';
 export type { LockGroup } from './locks/group.ts';
 export type { Semaphore } from './locks/locks.ts';
 export type { Session, SessionOptions } from './locks/session.ts';

@@ -45,19 +45,15 @@ let java: string[];
 
 /** Joins the guide's classes and statements. The SQL write runs again after a later holder's. */
 function programOf(guide: string): string {
-  const examples = [...guide.matchAll(/^```java\n(.*?)^```/gms)].map(([, code]) => code);
+  const blocks = [...guide.matchAll(/^```java\n(.*?)^```/gms)].map(([, code]) => code);
+  // The election runs until SIGTERM, in recipes.clients.test.ts.
+  const examples = blocks.filter((code) => !code.includes('.campaign('));
   const classes = examples.filter((code) => /^class /m.test(code)).join('');
   const statements = examples.filter((code) => !/^class /m.test(code)).map((code) => `{${code}}`);
   return `${GUIDE_IMPORTS.map((name) => `import ${name}.*;`).join('')}
     ${classes.match(/^import .*/gm)!.join('')}
     class Guide {
       static final Holdfast client = Holdfast.connect("http://127.0.0.1:7420");
-      static long firstTerm;
-      static boolean scheduleDueJobs(long term) {
-        if (firstTerm == 0) client.forceRelease("scheduler", "test", firstTerm = term);
-        if (term > firstTerm) System.out.println("elected again");
-        return term == firstTerm;
-      }
       public static void main(String[] args) throws Exception {
         Orders.main(args);
         var db = java.sql.DriverManager.getConnection("jdbc:h2:mem:");
@@ -148,7 +144,6 @@ describe.skipIf(javaMissing).concurrent('Java', () => {
       expect.stringMatching(/^saving with fencing token \d{16}$/),
       'written',
       'continuing export',
-      'elected again',
       '2 machines',
       'a later holder has written',
       'sending invoices',

@@ -27,7 +27,7 @@ async function codeBlocks(page: string, language: string): Promise<string[]> {
 }
 
 /**
- * Wraps statements that use `ctx` and `client`, and may return an error. Their `lead` loses its first term,
+ * Wraps statements that use `ctx` and `client`, and may return an error. Their `lead` loses its first leadership,
  * and cancels `ctx` in the second.
  */
 function goProgramOf(fragments: readonly string[]): string {
@@ -39,11 +39,11 @@ function goProgramOf(fragments: readonly string[]): string {
       var cancel func()
       client, _ := holdfast.New("${server.url}")
       defer client.Close()
-      terms := 0
-      lead := func(term context.Context, _ uint64) {
-        if terms++; terms == 1 { client.ForceRelease(ctx, "go-scheduler", "test") } else { cancel() }
-        <-term.Done()
-        fmt.Println("led term", terms)
+      leaderships := 0
+      lead := func(ended context.Context, _ uint64) {
+        if leaderships++; leaderships == 1 { client.ForceRelease(ctx, "go-scheduler", "test") } else { cancel() }
+        <-ended.Done()
+        fmt.Println("leadership", leaderships)
       }
       for _, step := range []func() error{\n${steps}\n} {
         ctx, cancel = context.WithCancel(context.Background())
@@ -63,7 +63,9 @@ describe.skipIf(pythonMissing).concurrent('Python', () => {
     await python('pip', 'install', '--quiet', ...offline, '--target', site, PYTHON_CLIENT);
     await readFile(join(site, 'holdfast/py.typed'));
     const outputOf = async (page: string, last = ''): Promise<string> => {
-      const program = [...(await codeBlocks(page, 'python')), last].join('\n');
+      // The election runs until SIGTERM, in recipes.clients.test.ts.
+      const blocks = (await codeBlocks(page, 'python')).filter((code) => !code.includes('.campaign('));
+      const program = [...blocks, last].join('\n');
       return run(folder.path, [PYTHON, '-c', program], { PYTHONPATH: site });
     };
     expect((await outputOf('docs/guides/python.md', 'test_send_all()')).split('\n')).toEqual([
@@ -73,8 +75,6 @@ describe.skipIf(pythonMissing).concurrent('Python', () => {
       'continuing export',
       "kept with {'step': 'upload'}",
       'reacquired for at most 10 s: True',
-      'scheduling invoices',
-      'scheduling reminders',
       "[('index/a', 'exclusive'), ('index/b', 'shared')]",
       "The lock 'order-2' is held by 'billing' True",
       '',
@@ -110,7 +110,7 @@ describe.skipIf(goMissing).concurrent('Go', () => {
     await run(module, ['sh', '-ec', `go mod init example\n${install}`], { CHECKOUT: ROOT });
     expect(await run(module, ['go', 'run', '.'])).toMatch(/^saving with fencing token \d{16}\n$/);
     expect(await run(module, ['go', 'run', './fragments'])).toMatch(
-      /^there is no leader\ncontinuing go-export\nled term 1\nled term 2\nworker-7 holds go-machine-7\nheld by billing true\norder-3 \d+\n$/,
+      /^there is no leader\ncontinuing go-export\nleadership 1\nleadership 2\nworker-7 holds go-machine-7\nheld by billing true\norder-3 \d+\n$/,
     );
   });
 

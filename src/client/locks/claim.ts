@@ -32,7 +32,7 @@ export abstract class Claim implements Kept {
   users = 0;
   mayBeDowngraded = false;
   events: EventTarget | undefined;
-  /** Tells a group that the deadline or the state has changed. */
+  /** Tells a group or a leadership that the deadline or the state has changed. */
   changed: ((claim: Claim) => void) | undefined;
   /** Why the last renewal failed. */
   protected cause: HoldfastError | undefined;

@@ -2,13 +2,13 @@
 import { type AcquireDefaults, Acquiring } from './acquiring.ts';
 import { acquireEmptyHanded, acquireInOrder, HOST } from '../contention/all-or-none.ts';
 import { badRequest, LockHeldError } from '../errors.ts';
+import { elect, type Leadership } from './election.ts';
 import { groupOf, type LockGroup } from './group.ts';
 import type { HeldLock } from './held-lock.ts';
 import type { Keeper } from './keeper.ts';
 import type { Lock } from './lock.ts';
 import { type AcquireOptions, OPTION_NAMES } from '../acquire-options.ts';
 import { checkAcquireOptions, durationOf, wrong } from '../options.ts';
-import { alsoIterable } from '../pages.ts';
 import { type Tracer, traced, tracerOf } from '../tracing.ts';
 import { using, type UsingOptions, type Work } from './using.ts';
 
@@ -133,26 +133,19 @@ export class Locks {
 
   /**
    * Takes part in an election: the holder of the lock is the leader. Waits forever unless `waitMs` is
-   * set. With `await` you get one term of office, which is a lock:
+   * set. With `await` you get one leadership, which is a lock:
    *
-   *     const term = await holdfast.elect('scheduler');
+   *     const leadership = await holdfast.elect('scheduler');
    *
-   * With iteration it takes part again whenever a term has ended, because the lock was
-   * lost or the body of the loop has finished. When the client is closed, the loop rejects with `closed`:
+   * With iteration it campaigns: whenever the body of the loop has finished, it releases the lock and takes
+   * part again. The loop rejects with the reason of `options.signal` when that aborts, and with `closed`
+   * when the client is closed:
    *
-   *     for await (const term of holdfast.elect('scheduler')) await lead(term.signal);
+   *     for await (const { ended } of holdfast.elect('scheduler', { signal })) await lead(ended);
    */
-  elect(name: string, options: AcquireOptions = {}): Promise<Lock> & AsyncIterable<Lock> {
+  elect(name: string, options: AcquireOptions = {}): Promise<Leadership> & AsyncIterable<Leadership> {
     const stand = () => this.acquire(name, extended(options, { waitMs: options?.waitMs ?? Infinity }));
-    return alsoIterable(stand(), async function* (first) {
-      for (let term = await first; ; term = await stand()) {
-        try {
-          yield term;
-        } finally {
-          await term[Symbol.asyncDispose]();
-        }
-      }
-    });
+    return elect(stand, options?.signal);
   }
 }
 

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect } from 'vitest';
 import { ROOT } from '../../../harness/servers/holdfast.ts';
 
-const LINES_MAX = 10;
+const LINES_MAX = 14;
 const page = readFileSync(join(ROOT, 'docs', 'guides', 'recipes.md'), 'utf8');
 
 /** Returns the program under a heading. */
@@ -31,7 +31,7 @@ export async function work(job: string, signal: AbortSignal): Promise<void> {
   rmSync('jobs/' + job);
 }`,
   'lead.ts': `import { log, pause } from './log.js';
-export function lead(signal: AbortSignal): Promise<void> {
+export function lead(signal: AbortSignal, _fencingToken: number): Promise<void> {
   log('leader ' + process.pid);
   return pause(600_000, signal);
 }`,

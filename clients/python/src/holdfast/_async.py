@@ -10,7 +10,7 @@ from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Iter
 from contextvars import ContextVar
 from functools import cached_property, partial, wraps
 from itertools import pairwise
-from typing import TYPE_CHECKING, Any, Literal, ParamSpec, TypeVar
+from typing import TYPE_CHECKING, Any, Literal, ParamSpec, TypeVar, overload
 
 from . import _limits as limits
 from ._base import Acquirer, BaseClient, check_not_decorated, inherited_watch, nothing_to_undo
@@ -18,12 +18,13 @@ from ._blocks import Blocks, Entry, Exit
 from ._claim import Claim
 from ._core import Core
 from ._errors import HoldfastError, LockHeldError, LockLostError, contexts_of
-from ._held import BaseSession, Held, LossFlag, OneLock
+from ._held import BaseSession, EndFlag, Held, LossFlag, OneLock
 from ._loop import settle
 from ._mailbox import callers_mailbox
 from ._naming import Naming, namer_of
 from ._once import Firing, OnceResult
 from ._options import LockOptions, Seconds, name_of, names_of
+from ._stop import Stop, StoppedError, is_stopped, with_stop
 from ._values import Handle, LockState, state_of
 from ._watch import Watch
 
@@ -64,6 +65,10 @@ class _LostEvent(LossFlag, asyncio.Event):
                 if self.is_set() or woken.done():
                     return True
                 await asyncio.wait([woken], timeout=seconds)
+
+
+class _EndedEvent(EndFlag, _LostEvent):
+    pass
 
 
 class _RunningTask:
@@ -115,6 +120,11 @@ class _Awaiting(Held):
     def lost(self) -> asyncio.Event:
         """Set, and true, when the lock can't be trusted any more. A release does not set it."""
         return _LostEvent(self._observed())
+
+    @cached_property
+    def ended(self) -> asyncio.Event:
+        """Like `lost`, but also set just before a release, and by the `stop` of a campaign."""
+        return _EndedEvent(self._observed(), self._claims, self._stop)
 
     async def release(self, *, keep: Seconds | None = None) -> None:
         """Raises `LockLostError` if the lock was lost before. If it is cancelled, the release goes on.
@@ -284,29 +294,62 @@ class _Locks(Acquirer):
         return AsyncLockContext(partial(self.acquire_all, names_of(names), **options), takes_entry=True)
 
     def elect(self, name: str, **options: Unpack[LockOptions]) -> AsyncLockContext[AsyncLock]:
-        """Like `lock`, but waits without a limit by default. The block is one term as the leader."""
+        """Like `lock`, but waits without a limit by default. The block is one leadership."""
         options.setdefault("wait", math.inf)
         return self.lock(name, **options)
 
+    @overload
     async def campaign(
-        self, name: str, lead: Callable[[AsyncLock], Awaitable[R]], **options: Unpack[LockOptions]
-    ) -> R:
-        """Calls `lead` for each term as the leader, and campaigns again whenever a term is lost.
+        self,
+        name: str,
+        lead: Callable[[AsyncLock], Awaitable[R]],
+        *,
+        stop: None = None,
+        **options: Unpack[LockOptions],
+    ) -> R: ...
 
-        A loss cancels `lead`. If it ends during its term, this call resigns and ends in the same way.
+    @overload
+    async def campaign(
+        self,
+        name: str,
+        lead: Callable[[AsyncLock], Awaitable[R]],
+        *,
+        stop: Stop,
+        **options: Unpack[LockOptions],
+    ) -> R | None: ...
+
+    async def campaign(
+        self,
+        name: str,
+        lead: Callable[[AsyncLock], Awaitable[R]],
+        *,
+        stop: Stop | None = None,
+        **options: Unpack[LockOptions],
+    ) -> R | None:
+        """Calls `lead` for each leadership, and campaigns again whenever one is lost.
+
+        A loss cancels `lead`. If it ends without a loss, this call resigns and ends in the same way.
+
+        stop: an event that cancels the campaign. It sets the leader's `ended`, and the lock stays held until
+            `lead` has returned. If there is no result of `lead`, the call returns None.
         """
+        options = with_stop(options, stop)
         earlier_requests = _cancel_requests()
-        while True:
-            term = None
+        while not is_stopped(stop):
+            leadership = None
             try:
-                async with self.elect(name, **options) as term:
-                    return await lead(term)
+                async with self.elect(name, **options) as leadership:
+                    leadership._stop = stop
+                    return await lead(leadership)
+            except StoppedError:
+                break
             except LockLostError as error:
-                if term is None or not term._campaigns_again(error):
+                if leadership is None or not leadership._campaigns_again(error):
                     raise
                 # `lead` may have caught the cancellation, or its cleanup may have noticed the loss.
                 if _cancel_requests() > earlier_requests:
                     raise asyncio.CancelledError from error
+        return None
 
     async def acquire(self, name: str, **options: Unpack[LockOptions]) -> AsyncLock:
         """Raises `LockHeldError` if the lock is held, or `WaitTimeoutError` if it still is after `wait`.

@@ -40,6 +40,7 @@ from ._options import (
 from ._runtime import Runtime
 from ._scopes import returns_to_with
 from ._session import SessionClaim
+from ._stop import until_stopped
 from ._values import Handle, Message
 
 
@@ -101,11 +102,13 @@ class Acquirer:
         raise NotImplementedError
 
     def _acquire(self, wrap: Wrap, name: str, options: LockOptions) -> Operation:
+        stop = cast(Message, options).pop("_stop", None)
         arguments = name_of(name), *self._arguments_of(options)
         core = self._core()
-        return holding(
-            core, partial(core.acquire, *arguments), wrap, entry=arguments[-1], names=arguments[:1]
-        )
+        work: Work[Claim] = partial(core.acquire, *arguments)
+        if stop is not None:
+            work = partial(until_stopped, work, stop, core.runtime.loop)
+        return holding(core, work, wrap, entry=arguments[-1], names=arguments[:1])
 
     def _acquire_all(self, wrap: Wrap, names: Iterable[str], options: LockOptions) -> Operation:
         arguments = names_of(names), *self._arguments_of(options)

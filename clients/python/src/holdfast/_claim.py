@@ -77,6 +77,8 @@ class Claim:
     is_kept = False
     # Records the success of a firing.
     before_release: Work[None] | None = None
+    # Unlike the listeners, these are also called after a release or a detach.
+    on_end: tuple[Callable[[], None], ...] = ()
     # With the offset of the wall clock. It is one attribute, so that other threads read a matching pair.
     _deadline: tuple[float, float]
     # False once it shares the deadline of its session.
@@ -184,6 +186,8 @@ class Claim:
         try:
             if self.group is not None:
                 self.group.ended(self)
+            for notify in self.on_end:
+                notify()
         finally:
             if self.listeners and self._endings[0] not in _VOLUNTARY:
                 call_all(self.listeners)

@@ -20,6 +20,7 @@ from ._mailbox import Topic
 from ._options import Seconds, boolean_of, change_of, keep_ms_of, seconds_of
 from ._scopes import is_entered_by_with
 from ._session import BoundClaim, SessionClaim
+from ._stop import Stop, is_stopped
 from ._values import Handle, Message
 
 
@@ -65,8 +66,30 @@ class LossFlag:
                 group.discard(wake)
 
 
+class EndFlag(LossFlag):
+    """The state of an `ended` event, which any end of the claims sets, and so does a campaign's `stop`."""
+
+    def __init__(self, state: Claim | Group, claims: Sequence[Claim], stop: Stop | None) -> None:
+        super().__init__(state)
+        self._stop = stop
+        for claim in claims:
+            claim.on_end += (self.set,)
+
+    def is_set(self) -> bool:
+        return self._was_set or self._state.remaining() == 0 or is_stopped(self._stop)
+
+    def __repr__(self) -> str:
+        return f"<ended: {self.is_set()}>"
+
+    def _time_to_next_check(self) -> float:
+        return min(super()._time_to_next_check(), math.inf if self._stop is None else limits.TICK)
+
+
 class Held:
     """One lock, several that are held together, or a session."""
+
+    # The event that cancels the campaign which has won this lock.
+    _stop: Stop | None = None
 
     def __init__(self, claims: Sequence[Claim]) -> None:
         self._claims = claims
@@ -187,7 +210,7 @@ class OneLock(Held):
         return self._renew(ttl, None, is_extension=True)
 
     def _campaigns_again(self, error: LockLostError) -> bool:
-        """Whether a term that has ended with this error is followed by another. If so, logs the loss."""
+        """Whether the campaign outlasts a leadership that ended with this error. If so, logs the loss."""
         claim = self._claims[0]
         if not claim.is_lost() or claim.runtime.is_inherited:
             return False
@@ -197,7 +220,8 @@ class OneLock(Held):
                 raise hidden
         if claim.ended != "closed":
             cause = f" ({error.__cause__!r})" if error.__cause__ else ""
-            claim.runtime.post(partial(claim.runtime.log.warning, f"{error}{cause}. Campaigning again"))
+            sequel = "" if is_stopped(self._stop) else ". Campaigning again"
+            claim.runtime.post(partial(claim.runtime.log.warning, f"{error}{cause}{sequel}"))
         return True
 
     def _downgrade(self) -> Operation:

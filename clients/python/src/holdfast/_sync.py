@@ -7,18 +7,19 @@ import math
 import threading
 from collections.abc import Callable, Generator, Iterable, Iterator, Mapping
 from functools import cached_property, partial, wraps
-from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
+from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar, overload
 
 from . import _limits as limits
 from ._base import Acquirer, BaseClient, check_not_decorated, inherited_watch, nothing_to_undo
 from ._blocks import Blocks, Entry, Exit
 from ._claim import Claim
 from ._errors import HoldfastError, LockHeldError, LockLostError
-from ._held import BaseSession, Held, LossFlag, OneLock
+from ._held import BaseSession, EndFlag, Held, LossFlag, OneLock
 from ._loop import now
 from ._naming import Naming, namer_of
 from ._once import Firing, OnceResult
 from ._options import LockOptions, Seconds, name_of, names_of
+from ._stop import Stop, StoppedError, is_stopped, with_stop
 from ._threads import new_waiter
 from ._values import Handle, LockState, state_of
 from ._watch import Watch
@@ -44,11 +45,20 @@ class _LostEvent(LossFlag, threading.Event):
                     return True
 
 
+class _EndedEvent(EndFlag, _LostEvent):
+    pass
+
+
 class _Blocking(Held):
     @cached_property
     def lost(self) -> threading.Event:
         """Set, and true, when the lock can't be trusted any more. A release does not set it."""
         return _LostEvent(self._observed())
+
+    @cached_property
+    def ended(self) -> threading.Event:
+        """Like `lost`, but also set just before a release, and by the `stop` of a campaign."""
+        return _EndedEvent(self._observed(), self._claims, self._stop)
 
     def release(self, *, keep: Seconds | None = None) -> None:
         """Raises `LockLostError` if the lock was lost before. A second release does nothing.
@@ -218,23 +228,58 @@ class _Locks(Acquirer):
         return LockContext(partial(self.acquire_all, names_of(names), **options), takes_entry=True)
 
     def elect(self, name: str, **options: Unpack[LockOptions]) -> LockContext[Lock]:
-        """Like `lock`, but waits without a limit by default. The block is one term as the leader."""
+        """Like `lock`, but waits without a limit by default. The block is one leadership."""
         options.setdefault("wait", math.inf)
         return self.lock(name, **options)
 
-    def campaign(self, name: str, lead: Callable[[Lock], R], **options: Unpack[LockOptions]) -> R:
-        """Calls `lead` for each term as the leader, and campaigns again whenever a term is lost.
+    @overload
+    def campaign(
+        self,
+        name: str,
+        lead: Callable[[Lock], R],
+        *,
+        stop: None = None,
+        **options: Unpack[LockOptions],
+    ) -> R: ...
 
-        `lead` must stop at a loss. If it ends during its term, this call resigns and ends in the same way.
+    @overload
+    def campaign(
+        self,
+        name: str,
+        lead: Callable[[Lock], R],
+        *,
+        stop: Stop,
+        **options: Unpack[LockOptions],
+    ) -> R | None: ...
+
+    def campaign(
+        self,
+        name: str,
+        lead: Callable[[Lock], R],
+        *,
+        stop: Stop | None = None,
+        **options: Unpack[LockOptions],
+    ) -> R | None:
+        """Calls `lead` for each leadership, and campaigns again whenever one is lost.
+
+        `lead` must stop at `ended`. If it ends without a loss, this call resigns and ends in the same way.
+
+        stop: an event that cancels the campaign. It sets the leader's `ended`, and the lock stays held until
+            `lead` has returned. If there is no result of `lead`, the call returns None.
         """
-        while True:
-            term = None
+        options = with_stop(options, stop)
+        while not is_stopped(stop):
+            leadership = None
             try:
-                with self.elect(name, **options) as term:
-                    return _not_async(lead(term))
+                with self.elect(name, **options) as leadership:
+                    leadership._stop = stop
+                    return _not_async(lead(leadership))
+            except StoppedError:
+                break
             except LockLostError as error:
-                if term is None or not term._campaigns_again(error):
+                if leadership is None or not leadership._campaigns_again(error):
                     raise
+        return None
 
     def acquire(self, name: str, **options: Unpack[LockOptions]) -> Lock:
         """Raises `LockHeldError` if the lock is held, or `WaitTimeoutError` if it still is after `wait`.

@@ -1,33 +1,64 @@
 package dev.holdfast;
 
+import java.util.concurrent.CompletableFuture;
 import java.util.function.Supplier;
 
 /** Elects a leader again after each loss. It runs on the caller's thread. */
-final class Campaign {
-  private Campaign() {}
+final class Campaign<T extends Held, E extends Exception> {
+  private final Supplier<T> elect;
+  private final Connection connection;
+  private final CompletableFuture<?> stop;
+  private final Leader<? super T, E> leader;
 
-  static <T extends Held, E extends Exception> void run(
-      Supplier<T> elect, Connection connection, Leader<? super T, E> leader)
-      throws E, InterruptedException {
+  Campaign(
+      Supplier<T> elect,
+      Connection connection,
+      CompletableFuture<?> stop,
+      Leader<? super T, E> leader) {
+    this.elect = elect;
+    this.connection = connection;
+    this.stop = stop;
+    this.leader = leader;
+  }
+
+  void run() throws E, InterruptedException {
     boolean wasLost = true;
-    while (wasLost) {
-      T term = win(elect, connection);
-      var watch = new InterruptWatch();
-      try {
-        wasLost = lead(term, leader);
+    while (wasLost && !stop.isDone()) {
+      // Completing this removes the callbacks from the stop, which may outlast many leaderships.
+      var over = new CompletableFuture<Void>();
+      CompletableFuture<?> stopped = CompletableFuture.anyOf(stop, over).handle((value, e) -> null);
+      try (var scope = new InterruptScope(stopped)) {
+        wasLost = winAndLead(stopped);
+      } catch (InterruptedException e) {
+        if (!stop.isDone()) {
+          throw e;
+        }
       } finally {
-        watch.stop();
-        end(term);
-      }
-      if (wasLost && watch.wasInterrupted()) {
-        var unused = Thread.interrupted();
-        throw new InterruptedException();
+        over.complete(null);
       }
     }
   }
 
-  private static <T extends Held> T win(Supplier<T> elect, Connection connection)
-      throws InterruptedException {
+  /** Returns whether the leadership was lost. */
+  private boolean winAndLead(CompletableFuture<?> stopped) throws E, InterruptedException {
+    T leadership = win();
+    var watch = new InterruptWatch(leadership::signalEnd);
+    boolean wasLost;
+    try {
+      var unused = stopped.thenRun(leadership::signalEnd);
+      wasLost = lead(leadership);
+    } finally {
+      watch.stop();
+      end(leadership);
+    }
+    if (wasLost && watch.wasInterrupted()) {
+      var unused = Thread.interrupted();
+      throw new InterruptedException();
+    }
+    return wasLost;
+  }
+
+  private T win() throws InterruptedException {
     while (true) {
       try {
         return HoldfastException.interruptibly(elect);
@@ -37,26 +68,28 @@ final class Campaign {
     }
   }
 
-  /** Returns whether the term was lost. */
-  private static <T extends Held, E extends Exception> boolean lead(
-      T term, Leader<? super T, E> leader) throws E, InterruptedException {
-    try (var scope = term.interruptOnLoss()) {
-      leader.lead(term);
+  /** Returns whether the leadership was lost. */
+  private boolean lead(T leadership) throws E, InterruptedException {
+    try (var scope = leadership.interruptOnLoss()) {
+      leader.lead(leadership);
     } catch (Exception e) {
-      if (term.loss() == null) {
+      // Libraries wrap an interrupt in exceptions of their own, so the type says nothing.
+      if (leadership.loss() != null) {
+        leadership.warn("A leader stopped after its loss with " + e);
+      } else if (stop.isDone() && !(e instanceof InterruptedException)) {
+        leadership.warn("A leader whose campaign was cancelled stopped with " + e);
+      } else {
         throw e;
       }
-      // Libraries wrap an interrupt in exceptions of their own, so the type says nothing.
-      term.warn("A leader stopped after its loss with " + e);
     }
-    return term.loss() != null;
+    return leadership.loss() != null;
   }
 
-  private static void end(Held term) {
+  private static void end(Held leadership) {
     try {
-      term.close();
+      leadership.close();
     } catch (LockLostException e) {
-      term.warn("A term as the leader is over: " + e.getMessage());
+      leadership.warn("A leadership is over: " + e.getMessage());
     }
   }
 }

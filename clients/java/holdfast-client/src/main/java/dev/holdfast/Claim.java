@@ -366,6 +366,9 @@ final class Claim {
     if (group != null) {
       group.ended(this, isLost());
     }
+    if (isFirst && isObserved && !isLost()) {
+      observers.forEach(one -> one.ended.signal());
+    }
     return isFirst;
   }
 

@@ -33,6 +33,21 @@ public abstract class Held implements AutoCloseable {
   }
 
   /**
+   * Returns a future that completes whenever the work under the lock must stop: at a loss, but also
+   * at a release, and when its campaign is cancelled. Every call returns the same future.
+   *
+   * <p>Callbacks may block. A release runs them on its own thread, before it frees the lock.
+   */
+  public CompletableFuture<Void> ended() {
+    return observers.ended.observe();
+  }
+
+  /** Completes {@link #ended} although the lock stays held. */
+  void signalEnd() {
+    observers.ended.signal();
+  }
+
+  /**
    * Interrupts the current thread at a loss, or at once if it is lost already, but only until the
    * returned scope is closed.
    *
@@ -87,6 +102,7 @@ public abstract class Held implements AutoCloseable {
 
   private void end(long keepMs) {
     try {
+      observers.ended.complete(null);
       awaitAll(beginRelease(claims.all, keepMs));
     } catch (OutOfMemoryError e) {
       drop(claims.all);

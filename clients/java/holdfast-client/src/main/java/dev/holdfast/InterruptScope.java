@@ -14,11 +14,11 @@ public final class InterruptScope implements AutoCloseable {
 
   private final Thread thread = Thread.currentThread();
   private final AtomicReference<State> state = new AtomicReference<>(State.OPEN);
-  private final CompletableFuture<LockLostException> lost;
+  private final CompletableFuture<?> trigger;
 
-  InterruptScope(CompletableFuture<LockLostException> lost) {
-    this.lost = lost;
-    var unused = lost.thenRun(this::interrupt);
+  InterruptScope(CompletableFuture<?> trigger) {
+    this.trigger = trigger;
+    var unused = trigger.thenRun(this::interrupt);
   }
 
   /**
@@ -35,7 +35,7 @@ public final class InterruptScope implements AutoCloseable {
         && thread.equals(Thread.currentThread())) {
       var unused = Thread.interrupted();
     }
-    lost.cancel(false);
+    trigger.cancel(false);
   }
 
   private void interrupt() {

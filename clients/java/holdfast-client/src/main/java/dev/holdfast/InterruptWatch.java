@@ -18,9 +18,12 @@ import java.util.Set;
 final class InterruptWatch extends AbstractSelector {
   private final Thread thread = Thread.currentThread();
   private volatile boolean wasInterrupted = thread.isInterrupted();
+  private final Runnable onInterrupt;
 
-  InterruptWatch() {
+  /** {@code onInterrupt} runs on the interrupting thread, and must not block. */
+  InterruptWatch(Runnable onInterrupt) {
     super(null);
+    this.onInterrupt = onInterrupt;
     begin();
   }
 
@@ -35,6 +38,7 @@ final class InterruptWatch extends AbstractSelector {
   public Selector wakeup() {
     if (!thread.equals(Thread.currentThread()) && !Daemons.isCurrentThread()) {
       wasInterrupted = true;
+      onInterrupt.run();
     }
     return this;
   }

@@ -11,6 +11,7 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
 
 /**
  * The options of an acquire. A request is immutable: each option returns a new one. Threads may
@@ -165,23 +166,35 @@ public final class LockRequest<T extends Held> {
     }
   }
 
-  /** Like {@link #acquire}, but waits without a limit by default. The lock is a term as leader. */
+  /** Like {@link #acquire}, but waits without a limit by default. The lock is a leadership. */
   public T elect() {
     return target.acquire(patientParams());
   }
 
   /**
-   * Runs {@code leader} on this thread for each term that {@link #elect} wins, and then releases
-   * the term. A loss interrupts the leader, and once it has returned or thrown, the campaign joins
-   * the queue again. If the leader returns or throws without a loss, so does this method. If the
-   * application has interrupted a term, its loss ends the campaign with an {@link
+   * Runs {@code leader} on this thread for each leadership that {@link #elect} wins, and then
+   * releases the lock. A loss interrupts the leader, and once it has returned or thrown, the
+   * campaign joins the queue again. If the leader returns or throws without a loss, so does this
+   * method. If the application has interrupted a leader, its loss ends the campaign with an {@link
    * InterruptedException}.
    *
    * @throws HoldfastException with the code "closed" when the client is closed
    */
   public <E extends Exception> void campaign(Leader<? super T, E> leader)
       throws E, InterruptedException {
-    Campaign.run(this::elect, target.keeper().connection, requireNonNull(leader, "leader"));
+    campaign(new CompletableFuture<Void>(), leader);
+  }
+
+  /**
+   * Like {@link #campaign(Leader)}, but returns once {@code stop} has completed in any way. That
+   * interrupts the leader and completes its {@link Held#ended}. The lock stays held until the
+   * leader has returned or thrown.
+   */
+  public <E extends Exception> void campaign(CompletableFuture<?> stop, Leader<? super T, E> leader)
+      throws E, InterruptedException {
+    requireNonNull(stop, "stop");
+    requireNonNull(leader, "leader");
+    new Campaign<T, E>(this::elect, target.keeper().connection, stop, leader).run();
   }
 
   /**

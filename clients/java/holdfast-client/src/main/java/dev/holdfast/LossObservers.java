@@ -29,6 +29,7 @@ final class LossObservers {
     }
   }
 
+  final EndFuture ended;
   private final Claims claims;
   private final Queue<Entry> entries = new ConcurrentLinkedQueue<>();
   private final AtomicLong added = new AtomicLong();
@@ -46,6 +47,7 @@ final class LossObservers {
 
   LossObservers(Claims claims) {
     this.claims = claims;
+    ended = new EndFuture(claims);
   }
 
   /** Returns the loss of the first claim that is lost, or null. */
@@ -84,6 +86,7 @@ final class LossObservers {
       Daemons.runDespiteFullHeap(this::completeAll);
       isSignalled = true;
     }
+    ended.signal();
   }
 
   private void completeAll() {

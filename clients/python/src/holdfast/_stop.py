@@ -1,0 +1,61 @@
+"""Ends a campaign when the program sets an event. A plain event calls nobody back, so it is polled."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Protocol, TypeVar, cast
+
+from . import _limits as limits
+from ._errors import BadRequestError
+from ._job import Job, Work
+from ._options import LockOptions
+
+T = TypeVar("T")
+
+
+class Stop(Protocol):
+    """Such as a `threading.Event` or an `asyncio.Event`."""
+
+    def is_set(self) -> bool: ...
+
+
+class StoppedError(Exception):
+    """The event was set while the campaign waited for its lock. Only the campaign sees this."""
+
+
+def is_stopped(stop: Stop | None) -> bool:
+    return stop is not None and stop.is_set()
+
+
+def with_stop(options: LockOptions, stop: Stop | None) -> LockOptions:
+    """The event travels as an option, because a subclass may override `acquire`."""
+    if stop is None:
+        return options
+    if not callable(getattr(stop, "is_set", None)):
+        raise BadRequestError(f"stop must be an event, not of type {type(stop).__name__}")
+    return cast(LockOptions, {**options, "_stop": stop})
+
+
+async def until_stopped(work: Work[T], stop: Stop, loop: asyncio.AbstractEventLoop) -> T:
+    """For a job. Cancels the work once the event is set."""
+    job = Job(work, undo=lambda _result: None)
+    timer: asyncio.TimerHandle
+
+    def check() -> None:
+        nonlocal timer
+        timer = loop.call_later(limits.TICK, check)
+        if stop.is_set():
+            job.abandon()
+
+    timer = loop.call_later(limits.TICK, check)
+    try:
+        job.start()
+        await job.join()
+    except asyncio.CancelledError:
+        job.abandon()
+        raise
+    finally:
+        timer.cancel()
+    if isinstance(job.error, asyncio.CancelledError):
+        raise StoppedError
+    return job.result()
