@@ -57,13 +57,13 @@ func ExampleClient_Watch() {
 	client := must(holdfast.New(os.Getenv("HOLDFAST_URL")))
 	defer client.Close()
 
-	term := must(client.Elect(ctx, "scheduler"))
+	leadership := must(client.Elect(ctx, "scheduler"))
 	for state, err := range client.Watch(ctx, "scheduler") {
 		if !must(state, err).Held {
 			fmt.Println("the leader has resigned")
 			break
 		}
-		term.Release(ctx)
+		leadership.Release(ctx)
 	}
 	// Output: the leader has resigned
 }

@@ -108,11 +108,11 @@ func TestACancelledCampaignHoldsItsTermUntilTheLeaderHasStopped(t *testing.T) {
 	ctx, cancel := context.WithCancel(background)
 	defer cancel()
 	var last error
-	for term, err := range s.client().Campaign(ctx, "a") {
+	for leadership, err := range s.client().Campaign(ctx, "a") {
 		if last = err; err == nil {
 			cancel()
-			await(t, term.Context().Done())
-			is(t, term.Err(), nil)
+			await(t, leadership.Context().Done())
+			is(t, leadership.Err(), nil)
 		}
 	}
 	is(t, last, context.Canceled)

@@ -57,7 +57,7 @@ export async function work(signal: AbortSignal): Promise<number> {
   await maybe?.release();
   const text: string = await holdfast.using('x', {}, async (lock) => lock.name);
   for await (const { held } of holdfast.watch('x')) if (held) break;
-  for await (const term of holdfast.elect('leader')) term.on('danger', () => {});
+  for await (const leadership of holdfast.elect('leader')) leadership.on('danger', () => {});
   // @ts-expect-error a TTL is a number
   await holdfast.acquire('x', { ttlMs: '30s' });
   return lock.fencingToken + text.length + (LockHeldError.length as number);

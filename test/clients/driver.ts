@@ -271,14 +271,14 @@ export class Client extends Remote {
   }
 }
 
-/** An election that goes on after each term. */
+/** An election that goes on after each leadership. */
 class Campaign extends Remote {
-  /** Waits for the first term, or ends the work of a lost term and waits for the next. */
-  nextTerm(): Promise<Held> {
-    return this.claim('nextTerm', {});
+  /** Waits for the first leadership, or ends the work of a lost one and waits for the next. */
+  nextLeadership(): Promise<Held> {
+    return this.claim('nextLeadership', {});
   }
 
-  /** Ends the current term and the campaign. */
+  /** Ends the current leadership and the campaign. */
   resign(): Promise<void> {
     return this.send('resign');
   }

@@ -52,10 +52,10 @@ it.concurrent('fencing rejects the late write, as Getting started shows', async 
 it.concurrent('leader elects each replica in turn, with rising tokens', async ({ expect }) => {
   const run = await runExample([...NPM, 'leader']);
   expect(run).toMatchObject(SUCCESS);
-  const terms = [...run.stdout.matchAll(/^(\w) is the leader, with fencing token (\d+)/gm)];
-  const [first, second, third] = terms.map(([, name]) => name);
+  const leaderships = [...run.stdout.matchAll(/^(\w) is the leader, with fencing token (\d+)/gm)];
+  const [first, second, third] = leaderships.map(([, name]) => name);
   expect([first, second, third].sort()).toEqual(['A', 'B', 'C']);
-  const tokens = terms.map(([, , token]) => Number(token));
+  const tokens = leaderships.map(([, , token]) => Number(token));
   expect(tokens[1]).toBeGreaterThan(tokens[0]);
   expect(tokens[2]).toBeGreaterThan(tokens[1]);
   expect(run.stdout.match(/^(\w is the leader|\w stops leading|Killing \w|Asking \w)/gm)).toEqual([

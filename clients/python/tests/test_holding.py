@@ -194,12 +194,12 @@ def test_a_rejected_change_leaves_the_lock_held(client: Holdfast) -> None:
 def test_a_campaign_goes_on_after_each_loss_until_the_close(client: Holdfast, service: Service) -> None:
     reactions = ["close", "raise", "return"]
 
-    def lead(term: Lock) -> None:
+    def lead(leadership: Lock) -> None:
         reaction = reactions.pop()
         client.close(grace=0) if reaction == "close" else service.next("acquire").force()
-        assert term.lost.wait(PATIENCE)
+        assert leadership.lost.wait(PATIENCE)
         if reaction == "raise":
-            term.assert_held()
+            leadership.assert_held()
 
     with pytest.raises(ClosedError):
         client.campaign("a", lead)
@@ -210,35 +210,35 @@ def test_the_loss_of_another_lock_ends_a_campaign(client: Holdfast, service: Ser
     other = client.acquire("other")
     other.detach()
     with pytest.raises(LockLostError, match="other"):
-        client.campaign("a", lambda _term: other.assert_held())
+        client.campaign("a", lambda _leadership: other.assert_held())
     assert service.next("release")["name"] == "a"
 
 
 def test_a_loss_cancels_an_async_leader(service: Service) -> None:
-    terms: list[AsyncLock] = []
+    leaderships: list[AsyncLock] = []
 
-    async def lead(term: AsyncLock) -> int:
-        terms.append(term)
-        if len(terms) < 3:
+    async def lead(leadership: AsyncLock) -> int:
+        leaderships.append(leadership)
+        if len(leaderships) < 3:
             service.next("acquire").force()
             await asyncio.Event().wait()
-        return len(terms)
+        return len(leaderships)
 
     campaign = AsyncHoldfast(service.url, timeout=PATIENCE).campaign("a", lead)
     assert asyncio.run(asyncio.wait_for(campaign, PATIENCE)) == 3
-    assert terms[-1].lock_token in service.tokens_of("release")
+    assert leaderships[-1].lock_token in service.tokens_of("release")
 
 
 def test_a_loss_does_not_hide_a_signal_from_a_campaign(client: Holdfast, service: Service) -> None:
-    def lead(term: Lock) -> None:
+    def lead(leadership: Lock) -> None:
         acquire = service.next("acquire")
         assert not service.tokens_of("release")
         try:
             raise KeyboardInterrupt
         finally:
             acquire.force()
-            term.lost.wait(PATIENCE)
-            term.assert_held()
+            leadership.lost.wait(PATIENCE)
+            leadership.assert_held()
 
     with pytest.raises(KeyboardInterrupt):
         client.campaign("a", lead)
@@ -248,19 +248,19 @@ def test_a_loss_does_not_hide_a_signal_from_a_campaign(client: Holdfast, service
 def test_a_loss_does_not_hide_a_cancellation_from_a_campaign(service: Service, cleanup: str) -> None:
     if cleanup == "raises the loss" and sys.version_info < (3, 11):
         pytest.skip("Python 3.10 does not count cancellations")
-    terms: list[AsyncLock] = []
+    leaderships: list[AsyncLock] = []
 
-    async def lead(term: AsyncLock) -> None:
-        terms.append(term)
-        assert len(terms) == 1
+    async def lead(leadership: AsyncLock) -> None:
+        leaderships.append(leadership)
+        assert len(leaderships) == 1
         try:
             campaign.cancel()
             await asyncio.Event().wait()
         finally:
             service.next("acquire").force()
             if cleanup == "raises the loss":
-                until(lambda: term.lost)
-                term.assert_held()
+                until(lambda: leadership.lost)
+                leadership.assert_held()
             await asyncio.Event().wait()
 
     loop = asyncio.new_event_loop()

@@ -64,8 +64,8 @@ const OPS = {
   acquireAll: async (client, c) => keep(c, await client.acquireAll(c.names, optionsOf(c))),
   adopt: async (client, c) => keep(c, await client.adopt(c.handle, { maxHoldMs: c.maxHoldMs })),
   campaign: (client, c) => void objects.set(c.id, client.elect(c.name, optionsOf(c))[Symbol.asyncIterator]()),
-  nextTerm: async (terms, c) => keep(c, (await terms.next()).value),
-  resign: async (terms) => void (await terms.return()),
+  nextLeadership: async (leaderships, c) => keep(c, (await leaderships.next()).value),
+  resign: async (leaderships) => void (await leaderships.return()),
   work(_, { id }) {
     const work = {};
     work.started = new Promise((resolve) => (work.start = resolve));

@@ -57,7 +57,7 @@ def lock_options_of(command: Command) -> Command:
 
 
 class Campaign:
-    """Its leader stays in each term until the next command."""
+    """Its leader stays in each leadership until the next command."""
 
     def __init__(self, client: Any, command: Command) -> None:
         lead = self._lead_async if IS_ASYNC else self._lead
@@ -66,18 +66,18 @@ class Campaign:
         self._elected: Future[Any] = Future()
         self._dismissed = threading.Semaphore(0)
 
-    def _lead(self, term: object) -> None:
-        self._elected.set_result(term)
+    def _lead(self, leadership: object) -> None:
+        self._elected.set_result(leadership)
         self._dismissed.acquire()
 
-    async def _lead_async(self, term: object) -> None:
-        leading = asyncio.wrap_future(pool.submit(self._lead, term))
+    async def _lead_async(self, leadership: object) -> None:
+        leading = asyncio.wrap_future(pool.submit(self._lead, leadership))
         try:
             await asyncio.shield(leading)
         finally:
             await leading
 
-    async def next_term(self) -> Any:
+    async def next_leadership(self) -> Any:
         self._elected = Future()
         if self._running is None:
             self._running = asyncio.create_task(self._run())
@@ -128,12 +128,12 @@ async def hold(client: Any, command: Command) -> list[int] | None:
         case "acquireAll":
             held = await call(command, client.acquire_all, command["names"], **options)
         case "elect":
-            term = client.elect(command["name"], **options)
-            held = await call(command, term.__aenter__ if IS_ASYNC else term.__enter__)
+            leadership = client.elect(command["name"], **options)
+            held = await call(command, leadership.__aenter__ if IS_ASYNC else leadership.__enter__)
         case "started":
             held = await asyncio.wrap_future(client.started)
-        case "nextTerm":
-            held = await client.next_term()
+        case "nextLeadership":
+            held = await client.next_leadership()
         case _:
             options = options_of(options, max_hold="max_hold")
             held = await call(command, client.adopt, command["handle"], **options)

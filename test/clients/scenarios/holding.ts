@@ -77,10 +77,10 @@ scenario('renewing and keeping fail with a reason', async ({ client, witness, na
 
 scenario('a leader that was cut off campaigns again', async ({ client, relay, witness, name }) => {
   const campaign = await client.campaign(name, { ttlMs: 3_000 });
-  const first = await campaign.nextTerm();
+  const first = await campaign.nextLeadership();
   relay.isCut = true;
   expect(await first.lost()).toBe('expired');
-  const next = campaign.nextTerm();
+  const next = campaign.nextLeadership();
   const rival = await witness.elect(name);
   relay.isCut = false;
   await untilQueued(name, 1);
@@ -112,11 +112,11 @@ for (const [title, isLost, isInSession] of [
 
 scenario('a campaign outlasts a forced release, but not its client', async ({ client, witness, name }) => {
   const campaign = await client.campaign(name);
-  const first = await campaign.nextTerm();
+  const first = await campaign.nextLeadership();
   await witness.forceRelease(name, { reason: 'test' });
   expect(await first.lost()).toBe('forced');
-  const second = await campaign.nextTerm();
+  const second = await campaign.nextLeadership();
   await client.close();
   expect(await second.lost()).toBe('closed');
-  await expect(campaign.nextTerm()).rejects.toMatchObject({ code: 'closed' });
+  await expect(campaign.nextLeadership()).rejects.toMatchObject({ code: 'closed' });
 });

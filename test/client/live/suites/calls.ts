@@ -99,19 +99,19 @@ describe.concurrent.each([
     const holdfast = client();
     const name = named('leader');
     const first = await holdfast.elect(name);
-    const terms: number[] = [];
+    const leaderships: number[] = [];
     const standing = (async () => {
-      for await (const term of holdfast.elect(name)) {
-        terms.push(term.fencingToken);
-        if (terms.length === 2) break;
+      for await (const leadership of holdfast.elect(name)) {
+        leaderships.push(leadership.fencingToken);
+        if (leaderships.length === 2) break;
       }
     })();
     await until(async () => (await holdfast.get(name)).queueLength === 1, EVENTUALLY);
     await first.release();
     await standing;
-    expect(terms).toHaveLength(2);
-    expect(terms[0]).toBeGreaterThan(first.fencingToken);
-    expect(terms[1]).toBeGreaterThan(terms[0]);
+    expect(leaderships).toHaveLength(2);
+    expect(leaderships[0]).toBeGreaterThan(first.fencingToken);
+    expect(leaderships[1]).toBeGreaterThan(leaderships[0]);
     expect(await holdfast.get(name)).toMatchObject({ held: false });
   });
 

@@ -66,9 +66,9 @@ describe.concurrent.each([
     // Over HTTP the two can overtake each other, but the service ends the earlier request.
     if (transport) await until(() => endedWaits === 1, EVENTUALLY);
     await lock.release();
-    const term = await first;
-    await term.release();
-    expect((await second).fencingToken).toBeGreaterThan(term.fencingToken);
+    const leadership = await first;
+    await leadership.release();
+    expect((await second).fencingToken).toBeGreaterThan(leadership.fencingToken);
   });
 
   test.each(['', '..'])('a wait for the name %j is rejected', async (name) => {

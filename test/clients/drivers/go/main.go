@@ -136,9 +136,9 @@ func perform(ctx context.Context, c command) (any, error) {
 		next, stop := iter.Pull2(client.Campaign(ctx, c.Name, optionsOf(c)...))
 		objects.Store(c.ID, campaign{next, stop})
 		return nil, nil
-	case "nextTerm":
-		term, err, _ := target.(campaign).next()
-		return store(c, term), err
+	case "nextLeadership":
+		leadership, err, _ := target.(campaign).next()
+		return store(c, leadership), err
 	case "work", "once", "started", "endWork":
 		return performOnce(ctx, target, c)
 	case "resign":

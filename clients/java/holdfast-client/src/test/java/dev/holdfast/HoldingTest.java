@@ -67,7 +67,7 @@ class HoldingTest extends Scripted {
   void aLossDoesNotEraseAnEarlierInterrupt(boolean isCleanupInterruptible) throws Exception {
     var steps = new Semaphore(0);
     Leader<HeldLock, RuntimeException> leader =
-        term -> {
+        leadership -> {
           try {
             steps.release();
             Thread.sleep(HOUR_MS);
@@ -100,7 +100,7 @@ class HoldingTest extends Scripted {
   @Test
   void aLeaderThatRestoresTheInterruptOfALossCampaignsAgain() throws Exception {
     Leader<HeldLock, RuntimeException> leader =
-        term -> {
+        leadership -> {
           try {
             Thread.sleep(HOUR_MS);
           } catch (InterruptedException e) {
@@ -117,7 +117,7 @@ class HoldingTest extends Scripted {
   }
 
   @Test
-  void aGroupCampaignsAgainIfItLosesALockBeforeItsTerm() throws Exception {
+  void aGroupCampaignsAgainIfItLosesALockBeforeItLeads() throws Exception {
     var caller =
         call(
             () -> {
@@ -142,7 +142,7 @@ class HoldingTest extends Scripted {
   void aLossInterruptsTheLeaderAndAnyOtherInterruptEndsTheCampaign() throws Exception {
     var leading = new Semaphore(0);
     Leader<HeldLock, RuntimeException> leader =
-        term -> {
+        leadership -> {
           leading.release();
           Thread.sleep(HOUR_MS);
         };

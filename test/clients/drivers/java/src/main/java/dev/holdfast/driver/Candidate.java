@@ -6,12 +6,12 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
 import java.util.concurrent.Semaphore;
 
-/** A campaign on a thread of its own, whose leader works until a command ends its term. */
+/** A campaign on a thread of its own, whose leader works until a command ends its leadership. */
 final class Candidate {
   private final Semaphore endOfWork = new Semaphore(0);
   private final Thread thread;
 
-  /** Completes with the next term, or with null when the campaign returns. */
+  /** Completes with the next leadership, or with null when the campaign returns. */
   private volatile CompletableFuture<Held> next;
 
   Candidate(LockRequest<?> request) {
@@ -19,7 +19,7 @@ final class Candidate {
     thread.setDaemon(true);
   }
 
-  Held nextTerm() {
+  Held nextLeadership() {
     boolean isFirst = next == null;
     next = new CompletableFuture<>();
     if (isFirst) {
@@ -35,7 +35,7 @@ final class Candidate {
   }
 
   void resign() {
-    if (nextTerm() != null) {
+    if (nextLeadership() != null) {
       throw new IllegalStateException("the campaign went on");
     }
   }
@@ -43,8 +43,8 @@ final class Candidate {
   private void campaign(LockRequest<?> request) {
     try {
       request.campaign(
-          term -> {
-            next.complete(term);
+          leadership -> {
+            next.complete(leadership);
             endOfWork.acquireUninterruptibly();
           });
       next.complete(null);

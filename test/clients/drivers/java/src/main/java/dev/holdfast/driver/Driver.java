@@ -76,7 +76,7 @@ public final class Driver {
       case "elect" -> keep(request(target).elect());
       case "adopt" -> keep(adopt(client));
       case "campaign" -> keep(new Candidate(request(target)));
-      case "nextTerm" -> keep(((Candidate) target).nextTerm());
+      case "nextLeadership" -> keep(((Candidate) target).nextLeadership());
       case "resign" -> run(((Candidate) target)::resign);
       case "work" -> keep(new Work());
       case "once" -> once(request(target), (Work) OBJECTS.get(number("work", 0)));
