@@ -100,7 +100,7 @@ if (!Object.hasOwn(EXAMPLES, name) || rest.length > 0) {
   else console.error(name === '' ? usage : `There is no example "${[name, ...rest].join(' ')}".\n${usage}`);
   process.exit(name === '--help' ? 0 : EXIT_USAGE);
 }
-if (!existsSync(HOLDFAST)) {
+if (!existsSync(new URL('../dist/bundle', import.meta.url))) {
   console.error('Holdfast is not built yet. Run npm ci first.');
   process.exit(1);
 }

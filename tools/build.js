@@ -3,7 +3,7 @@
  * replaces dist/ only when it is complete. So files without a source disappear, and a failed build keeps the
  * last good output.
  *
- *   node tools/build.js [--if-possible]     do nothing if TypeScript is not installed
+ *   node tools/build.js [--if-possible]     in a checkout, do nothing if TypeScript is not installed
  *                       [--if-changed]      only record the commit if dist/ was built from the same files
  *                       [--no-check]        skip the type check
  */
@@ -19,10 +19,10 @@ import {
   rmSync,
   writeFileSync,
 } from 'node:fs';
-import { dirname, join, relative } from 'node:path';
+import { dirname, join, relative, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { gzipSync } from 'node:zlib';
-import { bundleProgram } from './bundle.js';
+import { bundleProgram, NOT_BUILT } from './bundle.js';
 import { bundleLoadtest } from './bundle-loadtest.js';
 import { commitOf } from './commit.js';
 import { inlineNodeTransport } from './inline-node-transport.js';
@@ -32,9 +32,12 @@ const root = fileURLToPath(new URL('..', import.meta.url));
 const compiler = join(root, 'node_modules', 'typescript', 'bin', 'tsc');
 
 if (!existsSync(compiler)) {
-  const optional = process.argv.includes('--if-possible');
   console.error('holdfast: cannot build without TypeScript; install it with npm ci, without --omit=dev');
-  process.exit(optional ? 0 : 1);
+  // Bun runs this in a dependency from Git, and hides the output of a script that succeeds.
+  const isEmptyDependency =
+    root.split(sep).includes('node_modules') && !existsSync(join(root, 'dist', 'bundle'));
+  if (isEmptyDependency) console.error(NOT_BUILT);
+  process.exit(process.argv.includes('--if-possible') && !isEmptyDependency ? 0 : 1);
 }
 
 /** Packages whose code is in the bundle. */
@@ -112,7 +115,7 @@ const dist = join(root, 'dist');
 /** Records which sources dist/ was built from. The file is outside dist/, because dist/ is published. */
 const builtFrom = join(root, 'build', 'dist.sha256');
 const sources = hashOfSources();
-if (process.argv.includes('--if-changed') && existsSync(dist) && existsSync(builtFrom)) {
+if (process.argv.includes('--if-changed') && existsSync(join(dist, 'bundle')) && existsSync(builtFrom)) {
   if (readFileSync(builtFrom, 'utf8') === sources) {
     stamp(dist);
     process.exit(0);

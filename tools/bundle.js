@@ -21,9 +21,32 @@ const LAUNCHER = readFileSync(new URL('../src/cli/launcher.sh', import.meta.url)
 /** npm's command shim on Windows runs the program that the first line names, and there is no sh. */
 const FIRST_LINES = process.platform === 'win32' ? '#!/usr/bin/env node\n' : `#!/bin/sh\n${LAUNCHER}`;
 
+/** What the command prints without a build. tools/build.js prints it too. */
+export const NOT_BUILT =
+  'holdfast: this copy is not built. In a checkout, run npm ci. A package manager cannot build Holdfast from ' +
+  'a Git URL without install scripts and development dependencies: install the tarball holdfast-VERSION.tgz ' +
+  'instead, which npm run pack:server writes in a checkout';
+
+/**
+ * The command is the only file of dist/ that is committed. An install from Git that skips the build runs none of
+ * our code, so only the command can report it. Without the file, `npx holdfast` would look in the registry.
+ *
+ * @param {string} bundled
+ */
+function command(bundled) {
+  return `${FIRST_LINES}// Written by tools/bundle.js, which says why this file is committed.
+import { existsSync } from 'node:fs';
+if (!existsSync(new URL('${bundled}', import.meta.url))) {
+  console.error('${NOT_BUILT}');
+  process.exit(69);
+}
+await import('${bundled}');
+`;
+}
+
 /** The entry points of threads, and the code that replaces each one. */
 const ENTRIES = {
-  'cli/main.js': (bundled) => `${FIRST_LINES}import '${bundled}';\n`,
+  'cli/main.js': command,
   'worker/thread.js': (bundled) => `export { default } from '${bundled}';\n`,
   'storage/keeper/thread.js': (bundled) => `import '${bundled}';\n`,
   'audit/thread.js': (bundled) => `import '${bundled}';\n`,

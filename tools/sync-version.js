@@ -27,6 +27,7 @@ const COPIES = {
   'deploy/helm/Chart.yaml': /^(?:version|appVersion): /,
   'deploy/kubernetes/outside-etcd/kustomization.yaml': IMAGE_TAG,
   'deploy/kubernetes/with-etcd/kustomization.yaml': IMAGE_TAG,
+  'docs/guides/installing.md': ARTIFACT,
   'docs/guides/java.md': MAVEN,
   'docs/operating/deploy.md': ARTIFACT,
   'docs/operating/kubernetes.md': ARTIFACT,

@@ -1,7 +1,8 @@
 /** Keeps the data folder usable for the service's user when root writes to it. */
-import { lchownSync, lstatSync, statSync } from 'node:fs';
+import { fsync, lchownSync, lstatSync, statSync } from 'node:fs';
 import { mkdir, open, rename, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
+import { promisify } from 'node:util';
 import { threadId } from 'node:worker_threads';
 
 /** If this process is root, gives a file or folder of root's to the owner of the folder that contains it. */
@@ -32,7 +33,8 @@ export async function replaceFile(path: string, content: string, isDurable = tru
 export async function flush(path: string): Promise<void> {
   const sync = async (name: string): Promise<void> => {
     const handle = await open(name, 'r');
-    await handle.sync().finally(() => handle.close());
+    // Yarn's Plug'n'Play replaces the handle with one whose own sync() throws.
+    await promisify(fsync)(handle.fd).finally(() => handle.close());
   };
   await sync(path);
   await sync(dirname(path)).catch(() => undefined);

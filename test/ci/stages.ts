@@ -267,6 +267,13 @@ export const STAGES: readonly Stage[] = [
     workers: 1,
   },
   {
+    name: 'package-managers',
+    level: 'full',
+    purpose: 'the tarballs and the Git URL with npm 12, pnpm, Yarn and Bun',
+    paths: ['package-managers.tools'],
+    workers: 1,
+  },
+  {
     name: 'node-hosts',
     level: 'full',
     purpose: 'the TypeScript client in bundlers, Next.js and Express, and the commands behind proxies',

@@ -5,18 +5,18 @@
  */
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync } from 'node:fs';
-import { cp, mkdir, readdir, writeFile } from 'node:fs/promises';
+import { mkdir, readdir, writeFile } from 'node:fs/promises';
 import { delimiter, dirname, join, relative } from 'node:path';
-import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { freePorts } from '../../src/cli/dev/servers/ports.ts';
+import { VERSION } from '../../src/platform/version.ts';
 import { HttpClient } from '../e2e/http.ts';
 import { until } from '../../harness/patience.ts';
 import { ROOT, startHoldfast, temporaryFolder } from '../../harness/servers/holdfast.ts';
 import { provideNode } from '../../harness/servers/programs/node.ts';
 import { provideNpm } from '../../harness/servers/programs/npm.ts';
+import { makeRepository } from './repository.ts';
 
 const run = promisify(execFile);
 const INSTALL = ['install', '--prefer-offline', '--no-audit', '--no-fund'];
@@ -36,21 +36,6 @@ beforeAll(async () => {
   folder = await temporaryFolder();
 });
 afterAll(() => folder.remove());
-
-/** A Git repository with the tracked files as they are now, committed or not. */
-async function makeRepository(path: string): Promise<string> {
-  const { stdout } = await run('git', ['ls-files', '-z', '--cached', '--others', '--exclude-standard'], {
-    cwd: ROOT,
-  });
-  const files = stdout.split('\0').filter((file) => file !== '' && existsSync(join(ROOT, file)));
-  await mkdir(path);
-  for (const file of files) await cp(join(ROOT, file), join(path, file));
-  const author = ['-c', 'user.name=test', '-c', 'user.email=test@localhost'];
-  await run('git', ['init', '--quiet'], { cwd: path });
-  await run('git', ['add', '--all'], { cwd: path });
-  await run('git', [...author, 'commit', '--quiet', '--message', 'All'], { cwd: path });
-  return `git+${pathToFileURL(path)}`;
-}
 
 async function filesBelow(folder: string): Promise<string[]> {
   const entries = await readdir(folder, { recursive: true, withFileTypes: true });
@@ -73,11 +58,6 @@ test('it has no tests or benchmarks, and its command, server, client and types w
   expect(installed.filter((path) => !path.startsWith('node_modules/')).sort()).toEqual(
     files.map(({ path }) => path).sort(),
   );
-  // The install script has deleted the binaries for other platforms.
-  const binaries = (await filesBelow(join(cwd, 'node_modules'))).filter((path) =>
-    /^uwebsockets-node20.*\.node$/.test(path),
-  );
-  expect(binaries).toEqual([`uwebsockets-node20/binaries/uws_${process.platform}_${process.arch}_115.node`]);
   const version = await run('npx', ['--no', '--', 'holdfast', '--version'], { cwd });
   expect(version.stdout).toMatch(/^\d+\.\d+\.\d+\n$/);
   const head = await run('git', ['rev-parse', 'HEAD'], { cwd: join(cwd, 'repository') });
@@ -118,14 +98,22 @@ test.each([
   await npm('ci', '--prefer-offline');
   await npm('test', '--', 'test/lock/waits.test.ts');
   await npm('run', 'pack:client');
-  await npm('pack');
+  await npm('run', 'pack:server');
   expect((await readdir(cwd)).filter((name) => name.endsWith('.tgz'))).toHaveLength(2);
+  // The build has written the same command that is committed.
+  expect((await run('git', ['status', '--porcelain'], { cwd })).stdout).toBe('');
+  await npm('ci', '--omit=dev', '--prefer-offline');
 
   // As in docs/operating/deploy.md.
-  await npm('ci', '--omit=dev', '--prefer-offline');
+  const unpacked = join(folder.path, `server-${version}`);
+  await mkdir(unpacked);
+  await run('tar', ['xzf', `holdfast-${VERSION}.tgz`, '-C', unpacked, '--strip-components', '1'], { cwd });
+  await npm('ci', '--omit=dev', '--prefer-offline', '--prefix', unpacked);
+  const binaries = (await filesBelow(unpacked)).filter((path) => /uwebsockets-node20.*\.node$/.test(path));
+  expect(binaries).toHaveLength(node === 20 ? 1 : 0);
   const [port] = await freePorts(1);
   const server = spawn('npm', ['start', '--', `--port=${port}`], {
-    cwd,
+    cwd: unpacked,
     env,
     detached: true,
     stdio: 'ignore',

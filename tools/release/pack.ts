@@ -1,6 +1,6 @@
 /** Builds the files of a release. Each function works in an empty folder, and writes its files to `out`. */
 import { createHash } from 'node:crypto';
-import { cpSync, readFileSync, writeFileSync } from 'node:fs';
+import { cpSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { ROOT } from '../../harness/servers/holdfast.ts';
 import { copyJavaSources } from '../../harness/servers/programs/java.ts';
@@ -22,19 +22,8 @@ export const FILES = {
 
 export const JARS = [FILES.clientJar, FILES.shedlockJar, FILES.springIntegrationJar];
 
-/** Adds the lockfile, which npm never packs, so that `npm ci` installs the dependencies that were tested. */
 export async function packServer(folder: string, out: string): Promise<void> {
-  await run(ROOT, 'npm', 'pack', '--ignore-scripts', '--loglevel=error', '--pack-destination', folder);
-  await run(folder, 'tar', '-xzpf', FILES.server);
-  for (const path of ['CHANGELOG.md', 'package-lock.json'])
-    cpSync(join(ROOT, path), join(folder, 'package', path));
-  const path = join(folder, 'package/package.json');
-  const manifest = JSON.parse(readFileSync(path, 'utf8')) as { scripts: Record<string, string> };
-  // The other scripts need the sources.
-  const { postinstall, start, up } = manifest.scripts;
-  manifest.scripts = { postinstall, start, up };
-  writeFileSync(path, `${JSON.stringify(manifest, undefined, 2)}\n`);
-  await run(folder, 'tar', '-czf', join(out, FILES.server), 'package');
+  await run(folder, process.execPath, join(ROOT, 'tools/pack-server.js'), out);
 }
 
 export async function packClient(folder: string, out: string): Promise<void> {

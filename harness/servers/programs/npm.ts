@@ -40,6 +40,22 @@ export function provideNpm(version: string): Promise<string> {
   return provideCommands([`npm@${version}`]);
 }
 
+/** Returns the folder with the command `pnpm`. */
+export function providePnpm(): Promise<string> {
+  return provideCommands(['pnpm@12.31.0']);
+}
+
+/** Returns the folder with the command `yarn`. */
+export function provideYarn(major: 1 | 4): Promise<string> {
+  return provideCommands([major === 1 ? 'yarn@1.22.22' : '@yarnpkg/cli-dist@4.19.0']);
+}
+
+/** Returns the folder with the command `bun`. It is newer than conda-forge's, which can't install from a local repository. */
+export async function provideNewBun(): Promise<string> {
+  const name = `@oven/bun-${process.platform}-${process.arch === 'arm64' ? 'aarch64' : process.arch}`;
+  return join(await provideCommands([`${name}@1.5.0`]), '..', name, 'bin');
+}
+
 async function provideCommands(packages: readonly string[]): Promise<string> {
   const folder = `npm-tools-${packages.map((name) => name.split('@').at(-1)).join('-')}`;
   const source = cached(folder, 'installing them with npm', async (work) => {

@@ -2,9 +2,10 @@
  * Checks the folders that the server writes to. A folder that does not exist yet is not created: its nearest
  * existing parent is checked instead. Test writes go to a temporary folder, which is deleted again.
  */
-import { rmSync } from 'node:fs';
+import { fdatasync, rmSync } from 'node:fs';
 import { mkdtemp, open, stat, statfs } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { promisify } from 'node:util';
 import type { Settings } from '../../platform/config/settings.ts';
 import type { ShardSettings } from '../../platform/config/shards.ts';
 import { Check, type Finding, median, timesOf } from '../../platform/finding.ts';
@@ -133,7 +134,8 @@ async function checkSync(check: Check, path: string, hasStore: boolean): Promise
   try {
     const times = await timesOf(SYNCS, async () => {
       await file.write(page, 0, page.length, 0);
-      await file.datasync();
+      // Under Yarn's Plug'n'Play, file.datasync() throws.
+      await promisify(fdatasync)(file.fd);
     });
     const message = `median ${median(times).toFixed(1)} ms, slowest ${Math.max(...times).toFixed(1)} ms`;
     if (!hasStore || median(times) <= SLOW_SYNC_MS) return check.ok(message);

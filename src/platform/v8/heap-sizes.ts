@@ -3,8 +3,8 @@
  * commit are promoted. On Node 24 it then grows to 64 MiB, and is collected so seldom that dead buffers pile up.
  * Either way, a heap as small as ours is collected in full after each 8 MiB.
  */
-import { setFlagsFromString } from 'node:v8';
 import type { ResourceLimits } from 'node:worker_threads';
+import { tuneV8 } from './flags.ts';
 
 const SEMI_SPACE_MIB = 8;
 
@@ -14,5 +14,5 @@ export const WORKER_HEAP: ResourceLimits = { maxYoungGenerationSizeMb: 3 * SEMI_
 /** Call this before the workers start. A size that the user has given to Node is kept. */
 export function sizeHeaps(): void {
   if (!/--min.semi.space.size/.test(process.execArgv.join(' ')))
-    setFlagsFromString(`--min-semi-space-size=${SEMI_SPACE_MIB}`);
+    tuneV8(`--min-semi-space-size=${SEMI_SPACE_MIB}`);
 }

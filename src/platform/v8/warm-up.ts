@@ -2,7 +2,7 @@
  * Makes V8 optimize sooner while a process is young. Code that runs once per commit or frame otherwise
  * stays unoptimized for the first 20 seconds of load. The flag applies to all threads.
  */
-import { setFlagsFromString } from 'node:v8';
+import { tuneV8 } from './flags.ts';
 import type { Clock, Timer } from '../clock.ts';
 
 /** How long V8 optimizes eagerly after a start. By then the process has received its slots and its load. */
@@ -19,7 +19,7 @@ let timer: Timer | undefined;
 /** Call this after the threads have started, because V8 rejects Node's cached code once a flag has changed. */
 export function beginWarmUp(clock: Clock): void {
   if (!HAS_BUDGET || timer !== undefined) return;
-  setFlagsFromString(`--interrupt-budget=${EAGER_BUDGET}`);
+  tuneV8(`--interrupt-budget=${EAGER_BUDGET}`);
   timer = clock.after(WARM_UP_MS, endWarmUp);
 }
 
@@ -28,5 +28,5 @@ export function endWarmUp(): void {
   if (timer === undefined) return;
   timer.cancel();
   timer = undefined;
-  setFlagsFromString(`--interrupt-budget=${DEFAULT_BUDGET}`);
+  tuneV8(`--interrupt-budget=${DEFAULT_BUDGET}`);
 }

@@ -1,19 +1,38 @@
 /** Loads LMDB on first use. A process with only etcd shards may never need its native code. */
 import { createRequire } from 'node:module';
+import { fileURLToPath } from 'node:url';
 import type * as Lmdb from 'lmdb';
 import { UnsupportedSystem } from '../../platform/errors.ts';
 
+const require = createRequire(import.meta.url);
+/** These characters change the meaning of a path that is put into a URL without escaping. */
+const SPECIAL_IN_URL = /[%#?\t\n\r]/;
+
 let loaded: typeof Lmdb | undefined;
+
+/**
+ * The package's CommonJS build makes a URL of its own path without escaping it, and then misses its binary below
+ * a folder such as `feature%2Fx`. Its ES modules work there, but Node 22 can `require` them only from 22.12.
+ */
+function entry(): string {
+  const commonJs = require.resolve('lmdb');
+  return SPECIAL_IN_URL.test(commonJs) ? fileURLToPath(import.meta.resolve('lmdb')) : commonJs;
+}
 
 /** @throws UnsupportedSystem if the package has no binary that runs here */
 export function lmdb(): typeof Lmdb {
   try {
-    return (loaded ??= createRequire(import.meta.url)('lmdb') as typeof Lmdb);
+    return (loaded ??= require(entry()) as typeof Lmdb);
   } catch (cause) {
-    const [why] = (cause as Error).message.split('\n');
+    const { code, message } = cause as NodeJS.ErrnoException;
+    const [why] = message.split('\n');
+    const fix =
+      code === 'ERR_REQUIRE_ESM'
+        ? 'Move Holdfast to a path without %, # and ?, or upgrade Node'
+        : 'Install it with its optional dependencies';
     throw new UnsupportedSystem(
       `embedded shards and the audit log need the package lmdb, which does not load on ${process.platform} ` +
-        `${process.arch}: ${why}. Install it with its optional dependencies, or use shards in etcd`,
+        `${process.arch}: ${why}. ${fix}, or use shards in etcd`,
       { cause },
     );
   }

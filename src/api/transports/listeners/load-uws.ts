@@ -9,6 +9,7 @@
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import type * as UwsModule from 'uWebSockets.js';
 import { UnsupportedSystem } from '../../../platform/errors.ts';
 import { LIMITS } from '../../../platform/limits.ts';
@@ -30,6 +31,11 @@ interface Candidate {
   readonly entry: string;
 }
 
+/** The part of Yarn's module `pnpapi` that finds a package's folder. */
+interface PlugAndPlay {
+  resolveToUnqualified(name: string, importer: string): string;
+}
+
 const require = createRequire(import.meta.url);
 const { platform, arch, versions, version } = process;
 const OFFICIAL = 'uWebSockets.js';
@@ -46,6 +52,11 @@ export function loadUws(): Uws {
 
 /** @throws UnsupportedSystem when no build loads */
 export function loadUwsBuild(): UwsBuild {
+  // Bun reports a version of Node, but can't load modules that are built for Node's JavaScript engine.
+  if (versions['bun'] !== undefined)
+    throw new UnsupportedSystem(
+      `${OFFICIAL} does not load on Bun ${versions['bun']}, where the server is untested; run it with Node`,
+    );
   // Read by uWS when it is loaded. The build for Node 20 ignores it: there the limit is 4 KiB.
   process.env['UWS_HTTP_MAX_HEADERS_SIZE'] ??= String(LIMITS.headerBytesMax);
   const failures: string[] = [];
@@ -80,10 +91,21 @@ function candidates(): Candidate[] {
   return [...official, ...installed('uwebsockets-node20', binary).slice(0, 1)];
 }
 
+/** Returns the folders in which a package may be, nearest first. */
+function foldersOf(name: string): string[] {
+  if (versions['pnp'] === undefined)
+    return (require.resolve.paths(name) ?? []).map((modules) => join(modules, name));
+  // Yarn's Plug'n'Play has no node_modules to search. It keeps each package in a folder of its own.
+  try {
+    return [(require('pnpapi') as PlugAndPlay).resolveToUnqualified(name, fileURLToPath(import.meta.url))];
+  } catch {
+    return [];
+  }
+}
+
 /** Returns the installations of a package, nearest first. `exports` hides their manifests from `require`. */
 function installed(folderName: string, file = ''): Candidate[] {
-  return (require.resolve.paths(folderName) ?? []).flatMap((modules) => {
-    const folder = join(modules, folderName);
+  return foldersOf(folderName).flatMap((folder) => {
     try {
       const manifest = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) as Omit<
         Candidate,

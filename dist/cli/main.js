@@ -1,0 +1,18 @@
+#!/bin/sh
+':' //; if [ "$1" = run ] && [ -r /proc/$$/environ ]; then
+':' //;   holdfast_part=0
+':' //;   for holdfast_text in $(PATH=$PATH:/usr/bin:/bin base64 -w 65536 2>/dev/null </proc/$$/environ && echo end); do
+':' //;     export "HOLDFAST_CALLER_ENV_$holdfast_part=$holdfast_text"
+':' //;     holdfast_part=$((holdfast_part + 1))
+':' //;   done
+':' //;   export HOLDFAST_CALLER_SIGNALS="$(grep SigIgn /proc/self/status 2>/dev/null)"
+':' //;   export HOLDFAST_CALLER_FILES="$(ulimit -S -n)"
+':' //; fi
+':' //; exec node -- "$0" "$@"
+// Written by tools/bundle.js, which says why this file is committed.
+import { existsSync } from 'node:fs';
+if (!existsSync(new URL('../bundle/cli-main.js', import.meta.url))) {
+  console.error('holdfast: this copy is not built. In a checkout, run npm ci. A package manager cannot build Holdfast from a Git URL without install scripts and development dependencies: install the tarball holdfast-VERSION.tgz instead, which npm run pack:server writes in a checkout');
+  process.exit(69);
+}
+await import('../bundle/cli-main.js');
