@@ -258,6 +258,7 @@ export const STAGES: readonly Stage[] = [
       'cli/package.tools',
       'live/browser.tools',
       'packed/client.tools',
+      'deploy/first-cluster.tools',
       'deploy/helm.tools',
       'deploy/image.tools',
       'deploy/kubernetes.tools',
