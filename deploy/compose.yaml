@@ -59,10 +59,10 @@ services:
       - --data-dir=/etcd-data
       - --listen-client-urls=http://0.0.0.0:2379
       - --advertise-client-urls=http://127.0.0.1:2379
-      # An 8 GiB quota, and short compaction steps with long sleeps, because commits wait for each step.
+      # An 8 GiB quota, and short compaction steps, because commits wait for each step.
       - --quota-backend-bytes=8589934592
       - --compaction-batch-limit=500
-      - --compaction-sleep-interval=40ms
+      - --compaction-sleep-interval=5ms
       - --log-level=warn
     volumes: ['s0:/etcd-data']
   s1:
@@ -77,7 +77,7 @@ services:
       - --initial-cluster=default=http://127.0.0.1:12380
       - --quota-backend-bytes=8589934592
       - --compaction-batch-limit=500
-      - --compaction-sleep-interval=40ms
+      - --compaction-sleep-interval=5ms
       - --log-level=warn
     volumes: ['s1:/etcd-data']
 

@@ -19,6 +19,12 @@ const TRAIL_MARKS_MAX = 1_024;
 /** Just below half of the capacity, at which a shard starts to reject acquires. */
 const TIGHT_SHARE = 0.45;
 
+/**
+ * While etcd compacts slowly, it stays tight for minutes whatever is deleted, and acquires go on. A backlog below
+ * this share then stays, so that readers that keep up lose nothing.
+ */
+const KEPT_SHARE = 1 / 16;
+
 /** Consecutive entries, up to `revision`. */
 interface Part {
   revision: number;
@@ -168,7 +174,8 @@ export class Backlog {
     if (this.isLagging || isTight || size() > usualMax / 2) await this.readSizes(gone, usualMax);
     else this.stopMeasuring();
     const bytes = size();
-    const isShrinking = isTight && bytes >= LIMITS.trailBytesMin;
+    const keptBytes = status.isCompactionSlow ? KEPT_SHARE * capacity : 0;
+    const isShrinking = isTight && bytes >= Math.max(LIMITS.trailBytesMin, keptBytes);
     return { bytes, bytesMax: isShrinking ? Math.min(usualMax, bytes / 2) : usualMax };
   }
 

@@ -486,10 +486,9 @@ export const LIMITS = {
    * written meanwhile raises the size from which growth counts. Each one would otherwise take longer than the last.
    */
   compactAfterRevisionsMax: 50_000,
-  /**
-   * How long to wait for a compaction to finish. With the recommended sleep, that is enough for about 700,000
-   * keys. One that takes longer means that etcd is falling behind the commits.
-   */
+  /** A compaction that takes longer is slow: so much is written meanwhile that history may fill much of the store. */
+  slowCompactionMs: 5_000,
+  /** The task of compaction fails each time that it has waited this long for etcd, which goes on regardless. */
   compactionMsMax: 60_000,
   /**
    * If Holdfast is not allowed to compact, it warns once the history is older than this. etcd's own

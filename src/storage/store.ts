@@ -128,6 +128,8 @@ export interface ShardStatus {
   readonly revision: number;
   /** The store denies its status to this user: the sizes are 0 and the version is empty. */
   readonly isDenied?: true;
+  /** The last or the running compaction took over LIMITS.slowCompactionMs. Reported above a quarter of the quota. */
+  readonly isCompactionSlow?: true;
   /** For a store that a disk limits instead of a quota: its part of that disk, and how much more it can write. */
   readonly disk?: { readonly capacityBytes: number; readonly roomBytes: number } | undefined;
 }
@@ -238,8 +240,12 @@ export interface ShardStore {
   grantLease(ttlMs: number): Promise<string>;
   revokeLease(lease: string): Promise<void>;
 
-  /** Deletes the history up to `revision`. Resolves when its space is free, which may take many seconds. */
-  compact(revision: number): Promise<void>;
+  /**
+   * Deletes the history up to `revision`, and resolves when its space is free, which may take minutes. It never
+   * begins while an earlier compaction runs, whoever requested that. After a long wait for one, it may delete
+   * nothing and resolve with 'waited', so that the caller can choose a newer revision.
+   */
+  compact(revision: number): Promise<void | 'waited'>;
   status(): Promise<ShardStatus>;
   /** Undefined unless the store has members in several regions. */
   readonly leader?: StoreLeader | undefined;

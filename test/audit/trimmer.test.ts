@@ -172,6 +172,18 @@ it('shrinks the backlog of a shard that is nearly half full', async () => {
   expect(await pass(0)).toBe(24);
 });
 
+it('keeps a small backlog while slow compactions fill the shard with history', async () => {
+  const status = shard.status.bind(shard);
+  const sizes = { quotaBytes: 8 * QUOTA_BYTES, bytesInUse: 6 * QUOTA_BYTES };
+  shard.status = () => ({ ...status(), ...sizes, isCompactionSlow: true });
+  const pass = startTrimmer();
+  await pass(0);
+  write(48, ENTRY);
+  expect(await pass(0)).toBe(48);
+  write(32, ENTRY);
+  expect(await pass(0)).toBe(40);
+});
+
 it('keeps the backlog of an embedded shard to a quarter of a small disk', async () => {
   const status = shard.status.bind(shard);
   const disk = { capacityBytes: 2 * LIMITS.trailBytesMin, roomBytes: LIMITS.trailBytesMin };

@@ -54,7 +54,7 @@ spec:
             - --log-level=warn
             - --quota-backend-bytes=8589934592
             - --compaction-batch-limit=500
-            - --compaction-sleep-interval=40ms
+            - --compaction-sleep-interval=5ms
           # Sets ETCD_INITIAL_CLUSTER_STATE for a member that has lost its volume. A change of the pod itself
           # would restart the other two members, and cost the quorum.
           envFrom:

@@ -2,7 +2,6 @@
  * `ShardStore` over an etcd cluster (3.4 – 3.7). Calls share one connection
  * (storage/etcd/channel/channel.ts), and each watch has its own.
  */
-import { LIMITS } from '../../platform/limits.ts';
 import type { ShardSettings } from '../../platform/config/shards.ts';
 import { CommitTooLarge, ShardError } from '../store.ts';
 import type {
@@ -20,6 +19,7 @@ import type {
 } from '../store.ts';
 import { ETCD_ENGINE } from './engine.ts';
 import { Channel } from './channel/channel.ts';
+import { Compactions } from './compactions.ts';
 import { readAccess } from './grpc/credentials.ts';
 import type { Access } from './grpc/credentials.ts';
 import { EtcdError, isDenied, neverSent, decodeResponse } from './grpc/failure.ts';
@@ -33,7 +33,6 @@ import {
   encodeCommit,
   encodeConfirm,
   encodeEmpty,
-  grpcPieces,
 } from './grpc/messages.ts';
 import { Method } from './grpc/methods.ts';
 import { LossyLeader } from './lossy-leader.ts';
@@ -42,7 +41,6 @@ import { PageSizer } from './page-sizer.ts';
 import {
   decodeLeaseGrant,
   decodeTxn,
-  encodeCompaction,
   encodeLeaseGrant,
   encodeLeaseRevoke,
   encodeProbe,
@@ -66,11 +64,7 @@ export class EtcdStore implements ShardStore {
   /** From the settings, because etcd 3.4 and 3.5 do not report it. */
   private readonly quotaBytes: number;
   private readonly channel: Channel;
-  /**
-   * Compactions have their own connection, because a call that times out closes its connection, which
-   * would fail commits.
-   */
-  private readonly compactions: Channel;
+  private readonly compactions: Compactions;
   private readonly watches = new Set<EtcdWatch>();
   private readonly pages = new PageSizer();
   /** Reused memory for the encoded changes of commits, one buffer for each commit that was in flight at once. */
@@ -93,7 +87,7 @@ export class EtcdStore implements ShardStore {
     this.channel = new Channel(access, access.limits.commitTimeoutMs, (address) => {
       for (const watch of this.watches) watch.addressLost(address);
     });
-    this.compactions = new Channel(access, access.limits.commitTimeoutMs);
+    this.compactions = new Compactions(access, this);
     this.leader = byRegion && new EtcdLeader(access, this.channel.login, byRegion);
     this.leaderLinks = new LossyLeader(access, this.channel);
     // Between regions, late calls are normal, and the region decides the member and the leader.
@@ -148,7 +142,11 @@ export class EtcdStore implements ShardStore {
   async status(): Promise<ShardStatus> {
     try {
       const status = decodeResponse(decodeStatus, await this.channel.call(Method.status, [encodeEmpty()]));
-      return { ...status, quotaBytes: status.quotaBytes || this.quotaBytes };
+      const quotaBytes = status.quotaBytes || this.quotaBytes;
+      // It takes another read, and matters only on the way to half of the quota.
+      const isSlow =
+        quotaBytes > 0 && status.bytesInUse > quotaBytes / 4 && (await this.compactions.areSlow());
+      return { ...status, quotaBytes, ...(isSlow && { isCompactionSlow: true }) };
     } catch (error) {
       if (!isDenied(error)) throw error;
     }
@@ -251,12 +249,8 @@ export class EtcdStore implements ShardStore {
     return unless('requested lease not found', call);
   }
 
-  compact(revision: number): Promise<void> {
-    const pieces = grpcPieces(encodeCompaction(revision));
-    const call = this.compactions.run('idempotent', this.access.limits.callTimeoutMs, ({ session, token }) =>
-      session.call(Method.compact, token, pieces, LIMITS.compactionMsMax),
-    );
-    return unless('required revision has been compacted', call);
+  compact(revision: number): Promise<void | 'waited'> {
+    return this.compactions.compact(revision);
   }
 
   async close(): Promise<void> {

@@ -55,6 +55,8 @@ export const PUBLISHING_HEADS_PREFIX = `${PREFIX}publishing-heads/`;
 /** Exists in one shard only: what has been published from all shards. */
 export const SUMMARY_KEY = `${PREFIX}publisher`;
 export const SUMMARY_HEADS_PREFIX = `${PREFIX}publisher-heads/`;
+/** The last finished compaction of an etcd shard (storage/etcd/compactions.ts). */
+export const COMPACTION_KEY = `${PREFIX}compaction`;
 export const CLUSTER_KEY = `${PREFIX}cluster`;
 /** Exists only during the check whether two shards are the same etcd. */
 const PROBE_PREFIX = `${PREFIX}probe/`;

@@ -173,7 +173,8 @@ export class ShardWorker {
   /** True when no tick is needed before the next op or timer. Call after `sweep`. */
   get isIdle(): boolean {
     const isAtWork = this.intake.isBehind || this.roundTrips.isInFlight || this.attached.hasBacklog;
-    return !isAtWork && !this.moves.isDue;
+    // While commits are spaced out, a timer may send a round, whose timeouts need ticks.
+    return !isAtWork && !this.moves.isDue && this.space.commitSpacingMs === 0;
   }
 
   expire(owned: OwnedSlot, row: number, now: number): number {
@@ -258,7 +259,7 @@ export class ShardWorker {
 
   get isReadyForSlots(): boolean {
     if (this.checkpoints === undefined || this.roundTrips.isInDoubt) return false;
-    return this.space.state === 'enough' && !this.checkpoints.isSlotWaiting;
+    return this.space.isAmple && !this.checkpoints.isSlotWaiting;
   }
 
   isArriving(slot: number): boolean {

@@ -34,8 +34,9 @@ const NOBODY_COMPACTS =
   '(docs/operating/etcd.md, "An etcd user of its own")';
 
 const FALLING_BEHIND =
-  'etcd compacts its history too slowly, so its database grows until every acquire is rejected. ' +
-  'Lower its --compaction-sleep-interval (docs/operating/etcd.md, "Compaction")';
+  'etcd needs minutes to compact its history, so its database may grow until acquires are rejected. ' +
+  'Check that its --compaction-sleep-interval is 5ms, and whether the audit trail has a backlog ' +
+  '(docs/operating/etcd.md, "Compaction")';
 
 class TooSlow extends ErrorWithAdvice {}
 
@@ -69,10 +70,7 @@ export class Compactor {
     this.reportLag(0);
   }
 
-  /**
-   * Deletes the history before the last call, if that is worth it. Calls must not overlap: etcd would queue
-   * the compactions, each of which reads everything again, and never catch up.
-   */
+  /** Deletes the history before the last call, if that is worth it. Calls must not overlap. */
   async compact(): Promise<void | 'skipped'> {
     try {
       return await this.compactIfWorthIt();
@@ -92,7 +90,7 @@ export class Compactor {
     if (upTo <= this.compacted) return;
     if (!this.isWorthIt(status)) return 'skipped';
     try {
-      await this.compactUpTo(upTo);
+      if ((await this.compactUpTo(upTo)) === 'waited') return;
     } catch (error) {
       if (!(error instanceof ShardError) || !error.message.includes('permission denied')) throw error;
       this.forgetLag();
@@ -103,12 +101,13 @@ export class Compactor {
     this.leastBytes = bytesInUse;
   }
 
-  /** etcd goes on with a compaction that has timed out, and the next one waits for it. So their times add up. */
-  private async compactUpTo(revision: number): Promise<void> {
+  /** etcd goes on with a compaction that has timed out, and the next call waits for it. So their times add up. */
+  private async compactUpTo(revision: number): Promise<void | 'waited'> {
     const startedAt = this.clock.now();
     this.requestedAt ??= startedAt;
+    let result: void | 'waited';
     try {
-      await this.store.compact(revision);
+      result = await this.store.compact(revision);
     } catch (error) {
       // Any other failure takes far less time.
       const isLate = this.clock.now() - startedAt > LIMITS.compactionMsMax / 2;
@@ -116,7 +115,10 @@ export class Compactor {
     } finally {
       if (this.requestedAt !== undefined) this.reportLag(this.clock.now() - this.requestedAt);
     }
+    // With the revision from before a slow compaction, the next one would leave all that was written meanwhile.
+    if (result === 'waited' || this.clock.now() - startedAt >= LIMITS.slowCompactionMs) this.next = 0;
     this.requestedAt = undefined;
+    return result;
   }
 
   private isWorthIt({ bytesInUse, quotaBytes, noSpace, revision }: ShardStatus): boolean {

@@ -32,11 +32,13 @@ import { type CommitEnd, type EntryBytes, type Term, TermAbandoned } from '../te
 import type { AttachedClients } from './attached-clients.ts';
 import type { Delivery, Effects } from './delivery.ts';
 import { Round } from './responses/round.ts';
+import { RoundSpacing } from './round-spacing.ts';
 import type { SlotRegistry } from './slots/slot-registry.ts';
 
 interface Shard extends ShardWith<'index' | 'report' | 'serve' | 'loseTerm'> {
   readonly limits: TimeLimits;
   readonly attached: AttachedClients;
+  readonly space: { readonly commitSpacingMs: number };
   readonly trail: TrailWriter | undefined;
   /** The commit at `revision` gave these slots to other terms. */
   gaveAway(slots: readonly OwnedSlot[], revision: number): void;
@@ -102,6 +104,7 @@ export class RoundTrips implements PipelineOwner<SentRound> {
   private unconfirmed: Round[] = [];
   private confirmedSeq = 0;
   private readonly pace = new Pace();
+  private readonly spacing: RoundSpacing;
   private phase: InTerm | typeof BETWEEN_TERMS = BETWEEN_TERMS;
   /** Round trips that have not ended, including those of earlier terms. */
   private running = 0;
@@ -125,6 +128,7 @@ export class RoundTrips implements PipelineOwner<SentRound> {
     this.freezer = freezer;
     this.trail = trail;
     this.stallMs = shard.limits.stallMs;
+    this.spacing = new RoundSpacing(host.clock, () => this.sendIfDue());
     this.spare = [new Round(trail), new Round(trail)];
     this.open = attached.notifications.round;
   }
@@ -271,10 +275,11 @@ export class RoundTrips implements PipelineOwner<SentRound> {
     const { violation } = checkpoints.contract;
     if (violation !== undefined) this.shard.loseTerm(violation);
     else if (pipeline.oldest === undefined) {
-      if (this.isDue(checkpoints)) this.send(phase);
+      if (this.isDue(checkpoints)) this.sendIfSpaced(phase);
     } else if (!this.isInDoubt) {
       pipeline.resendStale();
-      if (!this.open.isEmpty() && pipeline.mayFollow() && !this.hasChanges(checkpoints)) this.send(phase);
+      if (!this.open.isEmpty() && pipeline.mayFollow() && !this.hasChanges(checkpoints))
+        this.sendIfSpaced(phase);
     }
   }
 
@@ -305,11 +310,16 @@ export class RoundTrips implements PipelineOwner<SentRound> {
     return checkpoints.isSlotWaiting || (this.trail?.isBehind ?? false);
   }
 
+  private sendIfSpaced(phase: InTerm): void {
+    if (this.stopping || this.spacing.isOver(this.shard.space.commitSpacingMs)) this.send(phase);
+  }
+
   private send(phase: InTerm): void {
     const { term, pipeline, checkpoints } = phase;
     const round = this.open;
     const number = ++this.sentRounds;
     const sentAt = this.host.clock.now();
+    this.spacing.sentAt = sentAt;
     this.attached.writeWatchStates(round, sentAt);
     this.open = this.spare.pop() ?? new Round(this.trail);
     this.open.limitEntry(this.entryBytesMax);

@@ -5,7 +5,11 @@
  * A disk may be so small that the journal and unread audit events alone take half of it. Both can be deleted, so
  * there only the locks count towards the watermark, as long as everything together stays below DISK_SHARE_MAX.
  *
- *   enough   less than half is in use
+ * While etcd compacts slowly, most of its database is history, which no shorter journal frees. The watermark then
+ * rises to HISTORY_SHARE_MAX, less twice the size of the locks, for their checkpoints and releases. Above half,
+ * commits are also spaced out: each leaves keys, and a compaction's time depends on their number.
+ *
+ *   enough   less than half is in use, or the watermark has risen
  *   low      more is. The journal is kept as short as possible
  *   tight    more is, on a disk where the checkpoints would not fit. They wait until enough locks have ended
  *   full     the store accepts only deletions: etcd has raised its alarm NOSPACE, or other files fill the disk
@@ -22,6 +26,14 @@ const UNMEASURED_SHARE = 1 / 16;
 /** A value just over a page takes two. */
 const DISK_OVERHEAD = 2;
 const DISK_SHARE_MAX = 3 / 4;
+/**
+ * With a full audit backlog and a sleep of 40 ms, etcd's database grows to about four fifths of the quota at
+ * 66,667 ops/s, before the backlog's keys are gone.
+ */
+const HISTORY_SHARE_MAX = 7 / 8;
+/** A shard gets 200 commits/s above half of its quota, and more only from over eight workers. */
+const COMMIT_SPACING_MS_PER_WORKER = 5;
+const COMMIT_SPACING_MS_MAX = 40;
 /** A store that is short of space is checked more often, so that it reopens soon. */
 const SHORTAGE_CHECK_MS = 1_000;
 
@@ -39,7 +51,11 @@ export class StorageSpace {
   slots = 0;
   /** What this worker has added to the journal since the last check began. */
   unmeasuredBytes = 0;
+  /** The least time between two rounds of this worker. */
+  commitSpacingMs = 0;
   private isOnDisk = false;
+  /** More than half is in use, and the watermark has risen, so little space is left above it. */
+  private isNearQuota = false;
   private readonly store: ShardStore;
   private readonly report: Pick<ShardReport, 'log'>;
   private readonly isFirst: boolean;
@@ -59,12 +75,18 @@ export class StorageSpace {
     );
   }
 
+  /** Less than half is in use. */
+  get isAmple(): boolean {
+    return this.state === 'enough' && !this.isNearQuota;
+  }
+
   get needsCheck(): boolean {
-    return this.unmeasuredBytes > UNMEASURED_SHARE * this.shareBytes && !this.watermark.isFull;
+    const share = this.isNearQuota ? UNMEASURED_SHARE / 4 : UNMEASURED_SHARE;
+    return this.unmeasuredBytes > share * this.shareBytes && !this.watermark.isFull;
   }
 
   get checkEveryMs(): number {
-    return Math.min(LIMITS.statusEveryMs, this.state === 'enough' ? Infinity : SHORTAGE_CHECK_MS);
+    return Math.min(LIMITS.statusEveryMs, this.isAmple ? Infinity : SHORTAGE_CHECK_MS);
   }
 
   /** Only the next check shows whether the checkpoints of new slots fit too. */
@@ -93,6 +115,20 @@ export class StorageSpace {
     this.warnOnce(this.store.engine.quotaWarning?.(status, workers));
     if (noSpace) return this.writeRejected();
     this.state = 'enough';
+    const risenTo = status.isCompactionSlow
+      ? HISTORY_SHARE_MAX * capacity - 2 * this.allLockBytes(ownedSlots)
+      : 0;
+    const hasRisen = risenTo > capacity / 2;
+    this.isNearQuota = hasRisen && bytesInUse >= capacity / 2;
+    const spacingMs = Math.min(COMMIT_SPACING_MS_PER_WORKER * workers, COMMIT_SPACING_MS_MAX);
+    this.commitSpacingMs = this.isNearQuota ? spacingMs : 0;
+    if (hasRisen) {
+      const rule = `may hold ${formatMib(risenTo)} while it compacts its history slowly`;
+      return this.watermark.update(
+        bytesInUse / risenTo,
+        `the store holds ${formatMib(bytesInUse)}, and ${rule}`,
+      );
+    }
     const isLow = this.watermark.isFull || bytesInUse >= capacity / 2;
     const isTight =
       isLow && disk !== undefined && DISK_OVERHEAD * workers * unsavedBytes(ownedSlots) > disk.roomBytes;
@@ -103,12 +139,16 @@ export class StorageSpace {
     if (this.watermark.isFull || bytesInUse >= capacity / 2) this.state = isTight ? 'tight' : 'low';
   }
 
-  /** The bytes on a disk that count towards its watermark. This worker takes its slots for typical. */
+  /** The bytes on a disk that count towards its watermark. */
   private countedBytes(bytesInUse: number, ownedSlots: StoredSlots): number {
+    return Math.max(Math.min(bytesInUse, this.allLockBytes(ownedSlots)), bytesInUse / DISK_SHARE_MAX / 2);
+  }
+
+  /** The size of the shard's locks. This worker takes its slots for typical. */
+  private allLockBytes(ownedSlots: StoredSlots): number {
     let own = 0;
     for (const { slot } of ownedSlots.values()) own += lockBytes(slot);
-    const locks = Math.min(bytesInUse, (own * this.slots) / Math.max(1, ownedSlots.size));
-    return Math.max(locks, bytesInUse / DISK_SHARE_MAX / 2);
+    return (own * this.slots) / Math.max(1, ownedSlots.size);
   }
 
   private warnOnce(warning: string | undefined): void {

@@ -7,7 +7,7 @@ import { ShardError } from '../../../src/storage/store.ts';
 /** A compactor that has just compacted a store of 100 bytes. */
 async function compacted() {
   const status = { bytes: 0, bytesInUse: 100, quotaBytes: 10_000, noSpace: false, version: '', revision: 0 };
-  const compact = vi.fn(async (_revision: number) => {});
+  const compact = vi.fn(async (_revision: number): Promise<void | 'waited'> => {});
   const store = { compact, range: vi.fn(), status: async () => ({ ...status, revision: ++status.revision }) };
   let now = 0;
   const lags: number[] = [];
@@ -93,9 +93,20 @@ it('reports a lag that grows until etcd has caught up, and names the remedy', as
   await look(0);
   await expect(look(0)).rejects.toThrow('--compaction-sleep-interval');
   await expect(look(0)).rejects.toThrow('--compaction-sleep-interval');
-  await look(0);
-  await look(0);
+  for (let i = 0; i < 3; i++) await look(0);
   expect(lags).toEqual([2_000, 60_000, 120_000, 125_000, 1_000]);
+});
+
+it.each(['slow', 'waited'] as const)('chooses a new revision after a long call: %s', async (kind) => {
+  const { status, compact, look, takes } = await compacted();
+  status.noSpace = true;
+  if (kind === 'slow') takes(LIMITS.slowCompactionMs);
+  else compact.mockResolvedValueOnce('waited');
+  await look();
+  status.revision = 1_000;
+  await look();
+  await look();
+  expect(compact.mock.calls).toEqual([[2], [1_001]]);
 });
 
 it.each(['compact', 'status'] as const)('counts no outage as lag, if %s notices it', async (call) => {

@@ -111,6 +111,58 @@ it('a disk stays open while what could be deleted takes over half of it, up to t
   rig.check();
 });
 
+it('etcd stays open up to seven eighths of its quota, but only while it compacts slowly', async () => {
+  const { rig, a } = await alone();
+  const quotaBytes = 1_000_000_000;
+  const statusAt = async (share: number): Promise<unknown> => {
+    report(a, { quotaBytes, bytesInUse: share * quotaBytes });
+    await rig.run(LIMITS.statusEveryMs + SOON_MS);
+    return (await a.ask(acquire(1, 'token', { name: `at ${share}` }))).status;
+  };
+  expect(await statusAt(0.6)).toBe(503);
+  const checkpoint = rig.record(1).checkpoint;
+  report(a, { isCompactionSlow: true });
+  expect([await statusAt(0.8), await statusAt(0.9), await statusAt(0.7)]).toEqual([201, 503, 201]);
+  // Checkpoints that shorten the journal would only add to the history.
+  expect(rig.record(1).checkpoint).toEqual(checkpoint);
+  rig.check();
+});
+
+it('spaces out the commits only above half of the quota', async () => {
+  const { rig, a } = await alone();
+  const commit = a.connection.commit.bind(a.connection);
+  let sentAt: number[] = [];
+  a.connection.commit = (...args) => (sentAt.push(rig.scheduler.now), commit(...args));
+  const shortestGapAt = async (bytesInUse: number): Promise<number> => {
+    report(a, { quotaBytes: 1e9, bytesInUse, isCompactionSlow: true });
+    await rig.run(LIMITS.statusEveryMs + SOON_MS);
+    sentAt = [];
+    const ids: number[] = [];
+    for (let i = 0; i < 100; i++) {
+      ids.push(...a.send([acquire(1, 'token', { name: `${bytesInUse} ${i}` })]));
+      await rig.run(1);
+    }
+    await rig.run(SOON_MS);
+    expect(ids.filter((id) => !a.responses.has(id))).toEqual([]);
+    return Math.min(...sentAt.slice(1).map((at, i) => at - sentAt[i]));
+  };
+  expect(await shortestGapAt(6e8)).toBeGreaterThan(4.9);
+  expect(await shortestGapAt(4e8)).toBeLessThan(4.9);
+  rig.check();
+});
+
+it('a slow compaction leaves twice the size of the locks free', async () => {
+  const { rig, a } = await alone();
+  report(a, { quotaBytes: 1_000_000, bytesInUse: 675_000, isCompactionSlow: true });
+  const leak = (i: number) => acquire(i % 8, 'token', { name: `leak ${i}`, metadata: 'x'.repeat(1_000) });
+  await rig.run(LIMITS.statusEveryMs + SOON_MS);
+  let leaked = 0;
+  while (leaked < 200 && (await a.ask(leak(leaked))).status === 201) leaked++;
+  expect(leaked).toBeGreaterThan(85);
+  expect(leaked).toBeLessThan(110);
+  rig.check();
+});
+
 it('locks may use half of a disk', async () => {
   const { rig, a } = await alone();
   report(a, { bytesInUse: 110_000, disk: { capacityBytes: 200_000, roomBytes: 1e9 } });

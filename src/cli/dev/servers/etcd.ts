@@ -17,7 +17,7 @@ const GiB = 1024 ** 3;
 export const ETCD_SETTINGS: readonly (readonly [string, string])[] = [
   ['quota-backend-bytes', String(8 * GiB)],
   ['compaction-batch-limit', '500'],
-  ['compaction-sleep-interval', '40ms'],
+  ['compaction-sleep-interval', '5ms'],
 ];
 
 export interface EtcdOptions {

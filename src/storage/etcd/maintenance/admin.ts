@@ -86,6 +86,11 @@ export class EtcdAdmin implements ICallable<Host> {
     }
   }
 
+  /** The first revision has no history, so the member only responds once its queue is empty (../compactions.ts). */
+  waitForCompactions(): Promise<void> {
+    return this.compact(1);
+  }
+
   async defragment(): Promise<void> {
     await this.maintenance.defragment(within(MAINTENANCE_MS));
   }

@@ -77,6 +77,7 @@ async function defragShard(shard: ShardSettings, result: DefragResult, say: Say)
 async function defragMember(member: EtcdMember, revision: number): Promise<MemberStatus> {
   const admin = new EtcdAdmin(member);
   // History counts as used space, and etcd may have filled up because nothing compacted it.
+  await admin.waitForCompactions();
   await admin.compact(revision);
   await admin.defragment();
   const until = performance.now() + LIMITS.memberCatchUpMs;

@@ -1,0 +1,136 @@
+/** These members compact one key per step, so a hundred keys stand for a large audit backlog. */
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { until } from '../../../harness/patience.ts';
+import { type EtcdCluster, shardOn, startTestEtcd } from '../../../harness/servers/etcd.ts';
+import { temporaryFolder } from '../../../harness/servers/holdfast.ts';
+import { provideProgram } from '../../../src/cli/dev/programs/table.ts';
+import { type EtcdStore, openEtcdStore } from '../../../src/storage/etcd/store.ts';
+import { COMPACTION_KEY } from '../../../src/storage/slots/records.ts';
+import { etcdMissing } from '../../servers/missing/etcd.ts';
+import { setLimits } from '../../worker/rig.ts';
+
+const FINISHED = 'etcd_debugging_mvcc_db_compaction_total_duration_milliseconds_count';
+const REQUESTED_REVISION = 'etcd_debugging_mvcc_compact_revision';
+const CALLS = 'grpc_server_started_total{grpc_method="Compact"';
+const SLOW = [
+  ['compaction-batch-limit', '1'],
+  ['compaction-sleep-interval', '10ms'],
+] as const;
+
+async function start(options: Parameters<typeof startTestEtcd>[0] = {}): Promise<EtcdCluster> {
+  const cluster = await startTestEtcd(options);
+  onTestFinished(() => cluster.stop());
+  return cluster;
+}
+
+function open(cluster: EtcdCluster): EtcdStore {
+  const store = openEtcdStore(shardOn(cluster));
+  onTestFinished(() => store.close());
+  return store;
+}
+
+async function write(store: EtcdStore, keys = 1): Promise<number> {
+  const changes = Array.from({ length: keys }, (_, i) => ({ put: `kept/${i}`, value: Buffer.from('x') }));
+  return (await store.txn({ compares: [], changes })).revision;
+}
+
+async function metric(url: string, name: string): Promise<number> {
+  const lines = (await (await fetch(`${url}/metrics`)).text()).split('\n');
+  return Number(
+    lines
+      .findLast((line) => line.startsWith(name))!
+      .split(' ')
+      .at(-1),
+  );
+}
+
+/** Resolves once etcd has begun the compaction, which then takes over a second. */
+async function begin({ endpoints: [url] }: EtcdCluster, store: EtcdStore): Promise<void> {
+  const revision = await write(store, 100);
+  store.compact(revision).catch(() => {});
+  await until(async () => (await metric(url, REQUESTED_REVISION)) === revision);
+}
+
+/** Asks as the worker does, and checks that the first compaction had finished when the second was requested. */
+async function expectSecondWaits({ endpoints: [url] }: EtcdCluster, store: EtcdStore): Promise<void> {
+  const revision = await write(store);
+  await until(async () => {
+    await store.compact(revision).catch(() => {});
+    return (await metric(url, REQUESTED_REVISION)) === revision;
+  });
+  expect(await metric(url, FINISHED)).toBeGreaterThanOrEqual(1);
+}
+
+describe.skipIf(etcdMissing)('a compaction waits for', () => {
+  it('one that has timed out, without another call to etcd', async () => {
+    setLimits({ compactionMsMax: 50 });
+    const cluster = await start({ settings: SLOW });
+    const store = open(cluster);
+    await begin(cluster, store);
+    await expectSecondWaits(cluster, store);
+    expect(await metric(cluster.endpoints[0], CALLS)).toBe(2);
+  });
+
+  it('one of a process that has stopped', async () => {
+    setLimits({ compactionMsMax: 50 });
+    const cluster = await start({ settings: SLOW });
+    const stopped = open(cluster);
+    await begin(cluster, stopped);
+    await stopped.close();
+    await expectSecondWaits(cluster, open(cluster));
+  });
+
+  it('one of an older version or an operator, and then leaves the choice of a newer revision', async () => {
+    const cluster = await start({ settings: SLOW });
+    const [url] = cluster.endpoints;
+    const store = open(cluster);
+    await store.compact(await write(store));
+    const revision = await write(store, 100);
+    await fetch(`${url}/v3/kv/compaction`, { method: 'POST', body: JSON.stringify({ revision }) });
+    setLimits({ slowCompactionMs: 0 });
+    expect(await store.compact(await write(store))).toBe('waited');
+    expect([await metric(url, FINISHED), await metric(url, REQUESTED_REVISION)]).toEqual([2, revision]);
+  });
+
+  it('the slowest member, but not for one that is down', async () => {
+    const folder = await temporaryFolder();
+    onTestFinished(() => folder.remove());
+    const etcd = await provideProgram('etcd');
+    const path = join(folder.path, 'etcd');
+    const slowFlags = SLOW.map(([name, value]) => `--${name}=${value}`).join(' ');
+    const script = `#!/bin/sh\ncase "$*" in *--name=m2*) slow='${slowFlags}';; esac\nexec '${etcd.path}' "$@" $slow\n`;
+    await writeFile(path, script, { mode: 0o755 });
+    const cluster = await start({ members: 3, binary: { ...etcd, path } });
+    const store = open(cluster);
+    await store.compact(await write(store, 100));
+    expect(await metric(cluster.endpoints[2], FINISHED)).toBe(1);
+    await cluster.members[2].stop();
+    await until(async () => store.compact(await write(store)));
+    expect(await metric(cluster.endpoints[0], FINISHED)).toBeGreaterThanOrEqual(2);
+  });
+});
+
+describe.skipIf(etcdMissing)('the record of the last compaction', () => {
+  it('spares the next process a barrier, and does not keep an idle shard busy', async () => {
+    const cluster = await start();
+    const [first, next] = [open(cluster), open(cluster)];
+    await first.compact(await write(first));
+    await next.compact(await write(next));
+    const { revision } = await next.status();
+    await next.compact(revision);
+    expect(await metric(cluster.endpoints[0], CALLS)).toBe(2);
+    expect((await next.status()).revision).toBe(revision);
+  });
+
+  it.each(['{', 'null', '{"revision":1000000}'])('is replaced if it is %s', async (text) => {
+    const store = open(await start());
+    const put = { put: COMPACTION_KEY, value: Buffer.from(text) };
+    await store.txn({ compares: [], changes: [put] });
+    const revision = await write(store);
+    await store.compact(revision);
+    const { value } = (await store.get(COMPACTION_KEY))!;
+    expect(JSON.parse(Buffer.from(value).toString())).toMatchObject({ revision });
+  });
+});
