@@ -9,7 +9,10 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { LIMITS } from '../../platform/limits.ts';
 import { checkDataFile, dataFileOf, readMetaPages } from './data-file.ts';
+import { Environment } from './environment.ts';
 import { FolderInUse, type FolderLock, lockFolder, lockGeneration } from './folder-lock.ts';
+import { logFileOf, readLog } from './log/file.ts';
+import { fileIdOf } from './log/format.ts';
 import { requestFiles, type RequestFiles } from './snapshot-pins.ts';
 
 const READ_BYTES = 1024 * 1024;
@@ -33,11 +36,12 @@ export class ShardCopier {
     this.lock?.release();
   }
 
-  /** Creates `target`, a shard folder with all commits that were made before the call. */
+  /** Creates `target`, a shard folder whose data file has all commits that were made before the call. */
   async copy(shard: string, target: string): Promise<void> {
     const work = (): Promise<void> => copySnapshot(join(this.dataFolder, shard), target);
     await (this.lock === undefined ? this.whilePinned(shard, work) : work());
     checkDataFile(target);
+    await mergeLog(target);
   }
 
   private async whilePinned(shard: string, work: () => Promise<void>): Promise<void> {
@@ -75,11 +79,31 @@ export class ShardCopier {
 
 /** The meta pages are read first, so the pages that they refer to are already in the file. */
 async function copySnapshot(folder: string, target: string): Promise<void> {
-  const meta = readMetaPages(folder);
+  const { log, meta } = readLogAndMeta(folder);
   async function* bytes(): AsyncGenerator<Buffer> {
     yield meta;
     yield* createReadStream(dataFileOf(folder), { start: meta.length, highWaterMark: READ_BYTES });
   }
   mkdirSync(target, { mode: 0o700 });
   await writeFile(dataFileOf(target), bytes(), { flag: 'wx', mode: 0o600 });
+  if (log !== undefined) writeFileSync(logFileOf(target), log, { flag: 'wx', mode: 0o600 });
+}
+
+/**
+ * The log is read first. If a transaction moves its commits into LMDB meanwhile, the meta pages have them, and
+ * their new salt invalidates the frames. If the log is created meanwhile, both are read again.
+ */
+function readLogAndMeta(folder: string): { log: Buffer | undefined; meta: Buffer } {
+  for (;;) {
+    const log = readLog(folder);
+    const meta = readMetaPages(folder);
+    if (fileIdOf(log) === fileIdOf(readLog(folder))) return { log, meta };
+  }
+}
+
+/** Leaves only the data file. */
+async function mergeLog(copy: string): Promise<void> {
+  const environment = Environment.open(copy);
+  await environment.stopLog().finally(() => environment.close());
+  for (const path of [logFileOf(copy), join(copy, 'lock.mdb')]) rmSync(path, { force: true });
 }

@@ -55,6 +55,13 @@ export function readMetaPages(folder: string): Buffer {
   return withDataFile(folder, (file) => file.metaPages());
 }
 
+export function damagedFile(path: string, how: string): ConfigError {
+  return new ConfigError(
+    `${path} is damaged: ${how}. Restore the folder from a backup ` +
+      '(docs/operating/recovery.md, "A damaged data file")',
+  );
+}
+
 function withDataFile<Result>(folder: string, work: (file: DataFile) => Result): Result {
   const path = dataFileOf(folder);
   const descriptor = openSync(path, 'r');
@@ -62,10 +69,7 @@ function withDataFile<Result>(folder: string, work: (file: DataFile) => Result):
     return work(new DataFile(descriptor));
   } catch (error) {
     if (!(error instanceof Damage)) throw error;
-    throw new ConfigError(
-      `${path} is damaged: ${error.message}. Restore the folder from a backup ` +
-        '(docs/operating/recovery.md, "A damaged data file")',
-    );
+    throw damagedFile(path, error.message);
   } finally {
     closeSync(descriptor);
   }

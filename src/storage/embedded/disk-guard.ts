@@ -26,6 +26,9 @@ const LEAST_SHARE = 1 / 8;
 /** A third of a small disk, up to this size, is no part of the capacity: partly filled pages waste that much. */
 const SLACK_BYTES_MAX = 32 * 1024 * 1024;
 
+/** With less free space than this many reserves, commits bypass the log, which must always fit into LMDB. */
+const LOG_RESERVES = 4;
+
 const UNKNOWN_SPACE = { free: Infinity, size: Infinity } as const;
 
 const MDB_MAP_FULL = -30792;
@@ -35,6 +38,8 @@ const NO_SPACE_CODES: ReadonlySet<number | undefined> = new Set([MDB_MAP_FULL, E
 const SHORT_WRITE_FULL_BYTES = 64 * 1024 * 1024;
 
 export class DiskGuard {
+  /** As of the last call of `obstacle`. */
+  hasRoomForLog = false;
   private readonly folder: string;
   private plentyUntil = -Infinity;
   /** Why the last write failed, until a test write succeeds. */
@@ -74,6 +79,7 @@ export class DiskGuard {
     if (this.failure !== undefined || now < this.plentyUntil) return this.failure;
     const { free, size } = this.space();
     if (free >= PLENTY_BYTES) this.plentyUntil = now + PLENTY_MS;
+    this.hasRoomForLog = free >= LOG_RESERVES * LIMITS.diskReserveBytes;
     const reserve = reserveOf(size);
     // Values are rounded up to whole pages, and free pages may be too scattered for them.
     // The file never shrinks, so its free pages must also make up for a write that took more than expected.
@@ -84,15 +90,17 @@ export class DiskGuard {
     return new ShardError('rejected', detail, { noSpace: true });
   }
 
-  /** Records that LMDB could not write, and returns the error for that write. */
+  /** Records that LMDB or the commit log could not write, and returns the error for that write. */
   failed(cause: unknown, outcome: ShardOutcome = 'rejected'): ShardError {
-    const { code } = cause as { code?: number };
-    this.failure = this.errorOf(cause, code, 'rejected');
+    this.failure = this.errorOf(cause, 'rejected');
     this.probedAt = performance.now();
-    return this.errorOf(cause, code, outcome);
+    return this.errorOf(cause, outcome);
   }
 
-  private errorOf(cause: unknown, code: number | undefined, outcome: ShardOutcome): ShardError {
+  private errorOf(cause: unknown, outcome: ShardOutcome): ShardError {
+    // LMDB's errors have the number in `code`, and Node's have it negated in `errno`.
+    const { code: lmdbCode, errno } = cause as { code?: number; errno?: number };
+    const code = errno === undefined ? lmdbCode : -errno;
     // LMDB reports EIO if only a part of a write succeeded.
     const noSpace = NO_SPACE_CODES.has(code) || (code === EIO && this.space().free < SHORT_WRITE_FULL_BYTES);
     const message = cause instanceof Error ? cause.message : String(cause);
@@ -119,7 +127,7 @@ export class DiskGuard {
       }
       return undefined;
     } catch (error) {
-      return this.errorOf(error, -((error as NodeJS.ErrnoException).errno ?? 0), 'rejected');
+      return this.errorOf(error, 'rejected');
     }
   }
 

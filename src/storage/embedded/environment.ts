@@ -1,6 +1,6 @@
 /**
- * The LMDB environment of one embedded shard in one thread: opening, writing
- * with a deadline, and revisions.
+ * One embedded shard in one thread: its LMDB environment and its commit log. Opens them, and writes with a
+ * deadline.
  *
  * Durability. By default (`overlappingSync`) lmdb-js resolves a write promise
  * when the write is visible, and flushes later. `db.flushed` does not cover
@@ -8,49 +8,49 @@
  * unflushed state could be reused. So this mode is off. LMDB then writes and
  * flushes the pages (fdatasync), then writes the meta page through (O_DSYNC),
  * and only then does the promise resolve and any reader see the change.
- * (Measured with 30 KB entries: the default mode saves nothing with one worker,
- * and a quarter of the latency with two.)
+ * Commits normally avoid these two flushes through the log (log/commit-log.ts).
  *
  * Threads. Every worker thread opens the folder. lmdb-js shares one LMDB environment between them, whose
  * writer lock orders their transactions. The callback of a transaction runs on the thread that started
  * it, while a thread of libuv's pool holds the lock; that pool thread then writes and flushes. So each
- * write in progress occupies one pool thread (4 per process, unless UV_THREADPOOL_SIZE is set). Most
- * commits need no callback (`writeAt`). If a worker thread is terminated during a write, the lock stays
- * held, so the whole process must exit.
- *
- * Revisions. The mod revision of a key is its LMDB version. Two reserved keys
- * sort after all others, which are UTF-8 text:
- *   FF 'revision'  its version is the revision of the store; its value names the format
- *   FF 'shape'     its version is the revision of the last change other than a plain
- *                  commit; watches check it
+ * write in progress occupies one pool thread (4 per process, unless UV_THREADPOOL_SIZE is set). If a worker
+ * thread is terminated during a write, the lock stays held, so the whole process must exit.
  */
 import { Buffer } from 'node:buffer';
-import { accessSync, closeSync, constants, existsSync, fsyncSync, mkdirSync, openSync } from 'node:fs';
+import {
+  accessSync,
+  closeSync,
+  constants,
+  existsSync,
+  fdatasync,
+  mkdirSync,
+  openSync,
+  realpathSync,
+} from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
+import { promisify } from 'node:util';
 import { isMainThread } from 'node:worker_threads';
 import type { RootDatabase, RootDatabaseOptionsWithPath } from 'lmdb';
+import { within } from '../../platform/clock.ts';
 import { ConfigError } from '../../platform/config/error.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { inheritOwner } from '../owned-files.ts';
 import { ShardError, type ShardOutcome } from '../store.ts';
-import { checkDataFile, dataFileOf } from './data-file.ts';
+import { checkDataFile, damagedFile, dataFileOf } from './data-file.ts';
+import { LmdbDatabase } from './database.ts';
 import { DiskGuard } from './disk-guard.ts';
+import { flushFolder, writesThrough } from './flush.ts';
 import { lmdb } from './lmdb.ts';
-import { within } from '../../platform/clock.ts';
-
-const REVISION_KEY = reserved('revision');
-const SHAPE_KEY = reserved('shape');
-const FORMAT = Buffer.from('holdfast 1');
+import { type Appended, CommitLog, type LogUse } from './log/commit-log.ts';
+import { DiskLogFile, logFileOf } from './log/file.ts';
+import { LogDamage, type Edit } from './log/format.ts';
+import { Snapshot } from './snapshot.ts';
 
 /** LMDB allows 1978 bytes. */
 const KEY_BYTES_MAX = 1_024;
 
 /** Address space, not memory or disk. LMDB grows beyond it automatically, but remaps the file each time. */
 export const MAP_BYTES = 1024 * 1024 * 1024;
-
-function reserved(name: string): Buffer {
-  return Buffer.concat([Buffer.of(0xff), Buffer.from(name)]);
-}
 
 /** @throws ShardError with the outcome `refused` if the key cannot be stored */
 export function encodeKey(key: string): Buffer {
@@ -84,8 +84,13 @@ export class Environment {
   readonly folder: string;
   readonly disk: DiskGuard;
   readonly db: RootDatabase<Uint8Array, Buffer>;
+  readonly database: LmdbDatabase;
+  private readonly logFile: DiskLogFile;
+  private readonly log: CommitLog;
+  /** A descriptor of the data file, on systems where LMDB leaves its meta page in the drive's cache. */
+  private readonly cacheFlusher: number | undefined;
   private users = 1;
-  private measuredBytes = 0;
+  private hasWritten = false;
 
   /** Opens the folder, and creates it if needed. Reuses the environment that this thread has open. */
   static open(folder: string, readOnly = false): Environment {
@@ -126,8 +131,11 @@ export class Environment {
     };
     this.db = lmdb().open<Uint8Array, Buffer>(options);
     for (const path of [folder, dataFileOf(folder), join(folder, 'lock.mdb')]) inheritOwner(path);
-    if (isNew) flushFolders(folder);
-    this.checkFormat();
+    if (isNew) for (const path of [folder, dirname(folder), dirname(dirname(folder))]) flushFolder(path);
+    this.database = new LmdbDatabase(this.db);
+    this.logFile = new DiskLogFile(folder);
+    this.log = this.openLog();
+    this.cacheFlusher = readOnly || writesThrough() ? undefined : openSync(dataFileOf(folder), 'r+');
   }
 
   /** Checks for conditions under which LMDB would crash instead of reporting an error. */
@@ -136,24 +144,60 @@ export class Environment {
     const lockFile = join(folder, 'lock.mdb');
     for (const path of [dataFileOf(folder), lockFile])
       accessSync(existsSync(path) ? path : folder, constants.R_OK | constants.W_OK);
+    if (existsSync(logFileOf(folder))) accessSync(logFileOf(folder), constants.R_OK | constants.W_OK);
     checkDataFile(folder);
     const obstacle = isNew || !existsSync(lockFile) ? this.disk.obstacle() : undefined;
     if (obstacle !== undefined) throw obstacle;
     checked.add(folder);
   }
 
-  private checkFormat(): void {
-    const format = this.db.getBinary(REVISION_KEY);
-    if (format === undefined ? this.db.getKeysCount({ limit: 1 }) === 0 : FORMAT.equals(format)) return;
-    void this.db.close();
-    throw new ConfigError(`${this.folder} holds data of another program or of another version of Holdfast`);
+  private openLog(): CommitLog {
+    const { database, folder } = this;
+    try {
+      if (!database.hasKnownFormat())
+        throw new ConfigError(`${folder} holds data of another program or of another version of Holdfast`);
+      return new CommitLog(database, this.logFile, (name, bytes) => database.sharedMemory(name, bytes));
+    } catch (error) {
+      void this.db.close();
+      if (!(error instanceof LogDamage)) throw error;
+      // `holdfast doctor` opens links to the files.
+      throw damagedFile(logFileOf(dirname(realpathSync(dataFileOf(folder)))), error.message);
+    }
   }
 
   /** Closes the environment when its last user in this thread closes it. */
   async close(): Promise<void> {
+    // If the disk rejects this write, the folder is left as after a crash, and the next start recovers the log.
+    if (this.users === 1 && this.hasWritten) await this.stopLog().catch(() => undefined);
     if (--this.users > 0) return;
     opened.delete(this.folder);
-    await this.db.close();
+    await Promise.all([this.db.close(), this.logFile.close()]);
+    if (this.cacheFlusher !== undefined) closeSync(this.cacheFlusher);
+  }
+
+  /** Moves all commits into the data file, which is then complete without the log, and readable by every version. */
+  async stopLog(): Promise<void> {
+    const obstacle = this.obstacle(0);
+    if (obstacle !== undefined) throw obstacle;
+    await this.write(() => undefined, 'stop');
+  }
+
+  /** Moves the log's commits into LMDB, if this thread is a writer and the disk allows it. */
+  async drainLog(): Promise<void> {
+    this.database.refresh();
+    if (!this.hasWritten || this.log.pendingBytes() === 0 || this.obstacle(0) !== undefined) return;
+    // The disk guard keeps a failure, and the next write reports it.
+    await this.write(() => undefined).catch(() => undefined);
+  }
+
+  /** Returns an error if the disk can't take values of this size now, together with the log's commits. */
+  obstacle(bytes: number): ShardError | undefined {
+    return this.disk.obstacle(bytes + this.log.pendingBytes());
+  }
+
+  /** Returns everything committed so far, by any thread. */
+  read(): Snapshot {
+    return new Snapshot(this.database, this.log.refresh());
   }
 
   /**
@@ -162,37 +206,53 @@ export class Environment {
    * would commit the change. It may run at any time until the promise settles,
    * but never after.
    */
-  write<T>(run: () => T): Promise<T> {
+  write<T>(run: (current: Snapshot) => T, logUse: LogUse = 'keep'): Promise<T> {
     let phase: 'waiting' | 'written' | 'over' = 'waiting';
+    this.hasWritten = true;
     const transaction = this.db.transaction(() => {
       if (phase === 'over') return undefined;
       phase = 'written';
-      return run();
-    });
-    return this.inTime(transaction as Promise<T>, () => {
+      return this.log.transact(logUse, () => run(new Snapshot(this.database)));
+    }) as Promise<T>;
+    return this.inTime(this.afterCacheFlush(this.explained(transaction)), () => {
       const outcome = phase === 'written' ? 'unknown' : 'rejected';
       phase = 'over';
       return outcome;
     });
   }
 
-  /**
-   * Makes the writes of `run` durable if the store is at `revision`, and otherwise resolves with false. A
-   * pool thread does all the work, without waiting for this thread to run a callback. The pool thread may
-   * read the values until `over` is called, which can be after a timeout.
-   */
-  writeAt(revision: number, run: () => void, over: () => void): Promise<boolean> {
-    const written = this.db.ifVersion(REVISION_KEY, revision, run);
-    written.then(over, over);
-    return this.inTime(written, () => 'unknown');
+  private async afterCacheFlush<T>(written: Promise<T>): Promise<T> {
+    const result = await written;
+    if (this.cacheFlusher !== undefined) await this.orUnknown(promisify(fdatasync)(this.cacheFlusher));
+    return result;
+  }
+
+  /** Commits through the log. See `Appended`. */
+  append(termKey: Buffer, expectedRevision: number, edits: readonly Edit[]): Appended {
+    const appended = this.log.append(termKey, expectedRevision, edits);
+    return typeof appended === 'string' ? appended : this.inTime(this.orUnknown(appended), () => 'unknown');
+  }
+
+  /** Resolves when the transactions that are in progress in any thread have ended. It flushes nothing. */
+  async transactionsEnded(): Promise<void> {
+    await this.inTime(this.explained(this.db.transaction(() => undefined)), () => 'rejected');
+  }
+
+  private explained<T>(transaction: Promise<T>): Promise<T> {
+    return transaction.catch(async (error: unknown) => {
+      throw await this.toShardError(error);
+    });
+  }
+
+  private orUnknown<T>(flushed: Promise<T>): Promise<T> {
+    return flushed.catch((error: unknown) => {
+      throw this.disk.failed(error, 'unknown');
+    });
   }
 
   /** @param late returns the outcome to report if the write times out */
   private inTime<T>(written: Promise<T>, late: () => ShardOutcome): Promise<T> {
-    const explained = written.catch(async (error: unknown) => {
-      throw await this.toShardError(error);
-    });
-    return within(LIMITS.commitTimeoutMs, explained, () => {
+    return within(LIMITS.commitTimeoutMs, written, () => {
       throw new ShardError(late(), `the disk took more than ${LIMITS.commitTimeoutMs} ms`, {
         reason: 'slow_disk',
       });
@@ -211,61 +271,11 @@ export class Environment {
     const cause = commitError === undefined ? error : await commitError.catch((reason: unknown) => reason);
     let outcome: ShardOutcome = 'rejected';
     try {
-      this.refresh();
-      this.revision();
+      this.database.refresh();
+      this.database.revision();
     } catch {
       outcome = 'unknown';
     }
     return this.disk.failed(cause, outcome);
-  }
-
-  /** Makes the next read see everything committed so far, by any thread. */
-  refresh(): void {
-    this.db.resetReadTxn();
-  }
-
-  /** Returns the mod revision of a key, or 0 if it is absent. */
-  modRevision(key: Buffer): number {
-    const value = this.db.getBinaryFast(key);
-    this.measuredBytes = value?.length ?? 0;
-    return value === undefined ? 0 : lmdb().getLastVersion();
-  }
-
-  /** Size of the value that `modRevision` read last, in bytes. */
-  lastBytes(): number {
-    return this.measuredBytes;
-  }
-
-  revision(): number {
-    return this.modRevision(REVISION_KEY);
-  }
-
-  /** The revision of the last change other than a plain commit. */
-  shapeRevision(): number {
-    return this.modRevision(SHAPE_KEY);
-  }
-
-  /** Sets the revision of the store. Call it within a transaction. */
-  advance(revision: number, changesShape: boolean): void {
-    void this.db.put(REVISION_KEY, FORMAT, revision);
-    if (changesShape) void this.db.put(SHAPE_KEY, FORMAT, revision);
-  }
-}
-
-/** The user may traverse the folder but not read it, or its file system can't flush folders. */
-const NOT_FLUSHABLE: ReadonlySet<string | undefined> = new Set(['EACCES', 'EPERM', 'EINVAL']);
-
-/** Flushes the parent folders where that is possible, so that a new file is durable. */
-function flushFolders(folder: string): void {
-  for (const path of [folder, dirname(folder), dirname(dirname(folder))]) {
-    let handle: number | undefined;
-    try {
-      handle = openSync(path, 'r');
-      fsyncSync(handle);
-    } catch (error) {
-      if (!NOT_FLUSHABLE.has((error as NodeJS.ErrnoException).code)) throw error;
-    } finally {
-      if (handle !== undefined) closeSync(handle);
-    }
   }
 }

@@ -6,6 +6,7 @@ import type { Copier, Maintenance } from '../maintenance.ts';
 import { ShardCopier } from './copy.ts';
 import { checkDataFile, dataFileOf } from './data-file.ts';
 import { lmdb } from './lmdb.ts';
+import { logFileOf } from './log/file.ts';
 import { openEmbeddedStore } from './store.ts';
 
 export const EMBEDDED_MAINTENANCE: Maintenance = {
@@ -16,7 +17,7 @@ export const EMBEDDED_MAINTENANCE: Maintenance = {
   openToRead: (name, folder, scratch) => {
     // Even a reader creates LMDB's lock file, and the server's user might not be able to open this user's.
     const hasData = Boolean(statSync(dataFileOf(folder), { throwIfNoEntry: false })?.size);
-    if (hasData) symlinkSync(dataFileOf(folder), dataFileOf(scratch));
+    if (hasData) for (const fileOf of [dataFileOf, logFileOf]) symlinkSync(fileOf(folder), fileOf(scratch));
     return openEmbeddedStore({ name, folder: scratch, readOnly: hasData });
   },
 };

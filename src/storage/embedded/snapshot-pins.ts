@@ -135,7 +135,7 @@ function pinSnapshot(folder: string): () => void {
   if (!existsSync(dataFileOf(folder))) throw new Error(`${folder} has no data`);
   const environment = Environment.open(folder);
   try {
-    environment.refresh();
+    environment.database.refresh();
     const transaction = environment.db.useReadTransaction();
     return () => {
       transaction.done();

@@ -1,5 +1,5 @@
 /**
- * The store interface over LMDB, in a folder of this machine. `npm start` uses
+ * The store interface over LMDB and a commit log, in a folder of this machine. `npm start` uses
  * it, because it needs no other software.
  *
  * The data folder is locked to one process (folder-lock.ts), so there are no leases. All terms of the
@@ -13,7 +13,6 @@
  * - a watch reports only the latest state of changed keys, up to a second later
  *   (watch.ts)
  */
-import type { RangeOptions as LmdbRange } from 'lmdb';
 import type {
   Change,
   Commit,
@@ -29,10 +28,13 @@ import type {
   WatchEvent,
 } from '../store.ts';
 import { ShardError } from '../store.ts';
+import { SHAPE_CHANGE } from './database.ts';
 import { fileUseOf } from './disk-space.ts';
 import { EMBEDDED_ENGINE } from './engine.ts';
 import { encodeBound, encodeKey, Environment } from './environment.ts';
 import { lmdb } from './lmdb.ts';
+import type { Edit } from './log/format.ts';
+import type { Snapshot } from './snapshot.ts';
 import { EmbeddedWatch } from './watch.ts';
 
 /** Number of keys to delete in one step, which blocks the thread and all writers for about 5 ms. */
@@ -43,12 +45,6 @@ const PAGE_BYTES = 3 * 1024 * 1024;
 
 /** A page of keys ends early after reading values of this size, which takes about 3 ms. */
 const KEYS_PAGE_BYTES = 16 * 1024 * 1024;
-
-/**
- * After another thread has written in between, this many commits skip the fast path, which assumes that
- * they are the next write.
- */
-const CAREFUL_COMMITS = 32;
 
 /**
  * Opens the shard for this thread. Any number of threads of one process may open
@@ -66,50 +62,25 @@ export function openEmbeddedStore(shard: {
   return new EmbeddedStore(shard.name, Environment.open(shard.folder, shard.readOnly));
 }
 
-/** A change with its keys encoded for LMDB. */
-type Step =
-  | { readonly put: Buffer; readonly value: Uint8Array }
-  | { readonly delete: Buffer; readonly upTo: Buffer | undefined };
-
 class EmbeddedStore implements ShardStore {
   readonly name: string;
   readonly engine = EMBEDDED_ENGINE;
   private readonly environment: Environment;
   private readonly watches = new Set<EmbeddedWatch>();
   private closed = false;
-  /**
-   * The revision after this store's last write. `careful` is the number of commits that must still skip
-   * the fast path.
-   */
-  private revision = 0;
-  private careful = 0;
-  /**
-   * True while LMDB may still read `copy`, which holds the term value and the entry of the last plain
-   * commit.
-   */
-  private isWriting = false;
-  private copy = new Uint8Array(0);
 
   constructor(name: string, environment: Environment) {
     this.name = name;
     this.environment = environment;
-    this.revision = environment.revision();
   }
 
   async get(key: string): Promise<KeyValue | undefined> {
-    this.refresh();
-    return this.read(encodeKey(key), key);
-  }
-
-  private read(bytes: Buffer, key: string): KeyValue | undefined {
-    const value = this.environment.db.getBinary(bytes);
-    if (value === undefined) return undefined;
-    return { key, value, modRevision: lmdb().getLastVersion() };
+    return this.read().get(encodeKey(key));
   }
 
   async range(from: string, to: string, options: RangeOptions): Promise<Page> {
-    this.refresh();
-    const revision = this.environment.revision();
+    const snapshot = this.read();
+    const revision = snapshot.revision();
     if (options.revision !== undefined && options.revision !== revision) {
       throw new ShardError(
         'rejected',
@@ -118,88 +89,53 @@ class EmbeddedStore implements ShardStore {
     }
     const start = encodeBound(from);
     const end = encodeBound(to);
-    const keys = options.keysOnly === true;
     if (Buffer.compare(start, end) >= 0) return { entries: [], revision, more: false };
-    // Read one more entry than requested, to know whether there are more.
-    const { entries, more } = keys
-      ? this.readKeys(start, end, options.limit + 1)
-      : this.readEntries(start, end, options.limit + 1);
-    if (entries.length <= options.limit) return { entries, revision, more };
-    return { entries: entries.slice(0, options.limit), revision, more: true };
+    const read = options.keysOnly === true ? readKeys : readEntries;
+    return { ...read(snapshot, start, end, options.limit), revision };
   }
 
   async changedAfter(from: string, to: string, revision: number, limit: number): Promise<Page> {
-    this.refresh();
+    const snapshot = this.read();
     const entries: KeyValue[] = [];
-    const range = { start: encodeBound(from), end: encodeBound(to), versions: true };
     let more = false;
     let total = 0;
-    for (const { key, value, version } of this.environment.db.getRange(range)) {
+    for (const entry of snapshot.entries(encodeBound(from), encodeBound(to))) {
       total++;
-      if (version! <= revision) continue;
+      if (entry.modRevision <= revision) continue;
       more = entries.length === limit;
       if (more) break;
-      entries.push({ key: key.toString('utf8'), value, modRevision: version! });
+      entries.push(entry);
     }
-    return { entries, revision: this.environment.revision(), more, total };
-  }
-
-  private readEntries(start: Buffer, end: Buffer, limit: number): { entries: KeyValue[]; more: boolean } {
-    const entries: KeyValue[] = [];
-    let bytes = 0;
-    for (const { key, value, version } of this.environment.db.getRange({
-      start,
-      end,
-      limit,
-      versions: true,
-    })) {
-      if (bytes >= PAGE_BYTES) return { entries, more: true };
-      entries.push({ key: key.toString('utf8'), value, modRevision: version! });
-      bytes += value.length;
-    }
-    return { entries, more: false };
-  }
-
-  /** lmdb-js returns the version of a key only with its value, so this reads every value. */
-  private readKeys(start: Buffer, end: Buffer, limit: number): { entries: KeyValue[]; more: boolean } {
-    const entries: KeyValue[] = [];
-    let bytes = 0;
-    for (const key of this.environment.db.getKeys({ start, end, limit })) {
-      if (bytes >= KEYS_PAGE_BYTES) return { entries, more: true };
-      entries.push({
-        key: key.toString('utf8'),
-        value: NOTHING,
-        modRevision: this.environment.modRevision(key),
-      });
-      bytes += this.environment.lastBytes();
-    }
-    return { entries, more: false };
+    return { entries, revision: snapshot.revision(), more, total };
   }
 
   async txn(txn: Txn): Promise<TxnResult> {
     this.check();
     const compares = txn.compares.map(({ key, modRevision }) => ({ key: encodeKey(key), modRevision }));
-    const gets = (txn.orElseGet ?? []).map((key) => ({ key, bytes: encodeKey(key) }));
-    const steps = txn.changes.map(stepOf);
-    const deletesOnly = steps.every((step) => 'delete' in step);
-    if (steps.length > 0) this.checkDisk(txn.changes, 0);
-    const environment = this.environment;
+    const gets = (txn.orElseGet ?? []).map(encodeKey);
+    const compare = (current: Snapshot): TxnResult => {
+      const succeeded = compares.every(({ key, modRevision }) => current.modRevision(key) === modRevision);
+      const found = succeeded ? [] : gets.flatMap((key) => current.get(key) ?? []);
+      return { succeeded, revision: current.revision(), found };
+    };
+    if (txn.changes.length === 0) return compare(this.read());
+    const edits = txn.changes.map(editOf);
+    const deletesOnly = edits.every((edit) => 'upTo' in edit);
+    const { database } = this.environment;
+    this.checkDisk(txn.changes, 0);
     for (;;) {
       let complete = true;
-      const result = await environment.write((): TxnResult => {
-        const revision = environment.revision();
-        for (const { key, modRevision } of compares) {
-          if (environment.modRevision(key) === modRevision) continue;
-          const found = gets.map(({ key, bytes }) => this.read(bytes, key));
-          return { succeeded: false, revision, found: found.filter((entry) => entry !== undefined) };
-        }
-        const done = this.apply(steps, revision + 1, deletesOnly ? DELETE_KEYS : Infinity);
+      const result = await this.environment.write((current): TxnResult => {
+        const compared = compare(current);
+        if (!compared.succeeded) return compared;
+        const revision = compared.revision + 1;
+        const done = this.apply(edits, revision, deletesOnly ? DELETE_KEYS : Infinity);
         complete = done.complete;
-        if (!done.changed) return { succeeded: true, revision, found: [] };
-        environment.advance(revision + 1, !txn.changes.every(isUnwatched));
-        return { succeeded: true, revision: revision + 1, found: [] };
+        if (!done.changed) return compared;
+        if (!txn.changes.every(isUnwatched)) database.apply(SHAPE_CHANGE, revision);
+        database.advance(revision);
+        return { ...compared, revision };
       });
-      this.revision = result.revision;
       if (complete) return result;
     }
   }
@@ -208,115 +144,64 @@ class EmbeddedStore implements ShardStore {
   async commit(commit: Commit): Promise<CommitResult> {
     this.check();
     this.checkDisk(commit.changes, commit.entryEnd - commit.entryAt);
-    if (commit.changes.length === 0 && this.careful === 0 && !this.isWriting) {
-      const done = await this.commitNext(commit);
-      if (done !== undefined) return done;
-      this.careful = CAREFUL_COMMITS;
+    const { environment } = this;
+    const { database, disk } = environment;
+    const { expectedRevision, changes } = commit;
+    const termKey = encodeKey(commit.termKey);
+    const edits = [
+      { key: termKey, value: commit.termValue },
+      { key: encodeKey(commit.journalKey), value: commit.buffer.subarray(commit.entryAt, commit.entryEnd) },
+      ...changes.map(editOf),
+    ];
+    if (!changes.every(isUnwatched)) edits.push(SHAPE_CHANGE);
+    const mayLog = disk.hasRoomForLog;
+    let appended = mayLog ? environment.append(termKey, expectedRevision, edits) : 'declined';
+    if (appended === 'sealed') {
+      // Without this wait, two workers could keep the log sealed for each other for ever.
+      await environment.transactionsEnded();
+      this.check();
+      appended = environment.append(termKey, expectedRevision, edits);
     }
-    if (this.careful > 0) this.careful--;
-    const termKey = encodeKey(commit.termKey);
-    const journalKey = encodeKey(commit.journalKey);
-    const entry = commit.buffer.subarray(commit.entryAt, commit.entryEnd);
-    const steps = commit.changes.map(stepOf);
-    const environment = this.environment;
-    const result = await environment.write((): CommitResult => {
-      const revision = environment.revision();
-      const last = environment.modRevision(termKey);
-      if (last === 0 || last !== commit.expectedRevision) return { succeeded: false, revision };
-      const next = revision + 1;
-      void environment.db.put(termKey, commit.termValue, next);
-      void environment.db.put(journalKey, entry, next);
-      this.apply(steps, next, Infinity);
-      environment.advance(next, !commit.changes.every(isUnwatched));
-      return { succeeded: true, revision: next };
-    });
-    this.revision = result.revision;
-    return result;
+    if (typeof appended !== 'string') return { succeeded: true, revision: await appended };
+    const write = (current: Snapshot): CommitResult => {
+      const last = current.modRevision(termKey);
+      if (last === 0 || last !== expectedRevision) return { succeeded: false, revision: current.revision() };
+      const revision = current.revision() + 1;
+      for (const edit of edits) database.apply(edit, revision);
+      database.advance(revision);
+      return { succeeded: true, revision };
+    };
+    return environment.write(write, mayLog ? 'start' : 'keep');
   }
 
   /**
-   * The fast path: commits on the assumption that nothing was written since this store's last write.
-   * Resolves with undefined, without any effect, if another thread has written in between.
-   */
-  private async commitNext(commit: Commit): Promise<CommitResult | undefined> {
-    const { termValue, buffer, entryAt, entryEnd, expectedRevision } = commit;
-    const termKey = encodeKey(commit.termKey);
-    const journalKey = encodeKey(commit.journalKey);
-    const { db } = this.environment;
-    const revision = this.revision;
-    const next = revision + 1;
-    // Copy the bytes: after a timeout the caller may reuse its buffer, although LMDB may not have read it
-    // yet.
-    const end = termValue.length + entryEnd - entryAt;
-    if (end > this.copy.length) this.copy = new Uint8Array(2 * end);
-    const copy = this.copy;
-    copy.set(termValue);
-    copy.set(buffer.subarray(entryAt, entryEnd), termValue.length);
-    let isOwnTerm = Promise.resolve(false);
-    this.isWriting = true;
-    const isNext = await this.environment.writeAt(
-      revision,
-      () => {
-        isOwnTerm = db.ifVersion(termKey, expectedRevision, () => {
-          void db.put(termKey, copy.subarray(0, termValue.length), next);
-          void db.put(journalKey, copy.subarray(termValue.length, end), next);
-          this.environment.advance(next, false);
-        });
-        // `writeAt` reports a failure.
-        isOwnTerm.catch(() => undefined);
-      },
-      () => (this.isWriting = false),
-    );
-    if (!isNext) return undefined;
-    const succeeded = await isOwnTerm;
-    if (succeeded) this.revision = next;
-    return { succeeded, revision: this.revision };
-  }
-
-  /**
-   * Applies the steps within a transaction. `complete` is false if more than
+   * Applies the edits within a transaction. `complete` is false if more than
    * `deletesMax` keys had to be deleted.
    */
   private apply(
-    steps: readonly Step[],
+    edits: readonly Edit[],
     revision: number,
     deletesMax: number,
   ): { changed: boolean; complete: boolean } {
-    const { db } = this.environment;
+    const { database } = this.environment;
     let changed = false;
     let deletesLeft = deletesMax;
-    for (const step of steps) {
-      if ('put' in step) {
-        void db.put(step.put, step.value, revision);
+    for (const edit of edits) {
+      if ('value' in edit) {
+        database.apply(edit, revision);
         changed = true;
-      } else if (step.upTo === undefined) {
-        if (this.environment.modRevision(step.delete) === 0) continue;
-        void db.remove(step.delete);
-        changed = true;
-        deletesLeft--;
-      } else {
-        const keys = this.keys(step.delete, step.upTo, deletesLeft + 1);
-        const more = keys.length > deletesLeft;
-        if (more) keys.length = deletesLeft;
-        for (const key of keys) void db.remove(key);
-        changed ||= keys.length > 0;
-        if (more) return { changed, complete: false };
-        deletesLeft -= keys.length;
+        continue;
       }
+      const found = database.deleteRange(edit.key, edit.upTo, deletesLeft);
+      changed ||= found > 0;
+      if (found > deletesLeft) return { changed, complete: false };
+      deletesLeft -= found;
     }
     return { changed, complete: true };
   }
 
-  private keys(from: Buffer, to: Buffer, limit: number): Buffer[] {
-    if (Buffer.compare(from, to) >= 0) return [];
-    const options: LmdbRange = { start: from, end: to };
-    if (limit !== Infinity) options.limit = limit;
-    return [...this.environment.db.getKeys(options)];
-  }
-
   async confirm(termKey: string): Promise<number> {
-    this.refresh();
-    return this.environment.modRevision(encodeKey(termKey));
+    return this.read().modRevision(encodeKey(termKey));
   }
 
   watch(
@@ -345,16 +230,19 @@ class EmbeddedStore implements ShardStore {
   async compact(): Promise<void> {}
 
   async status(): Promise<ShardStatus> {
-    this.refresh();
+    this.check();
+    // The sizes are LMDB's. Deletions that stayed in the log could keep a full shard closed for ever.
+    await this.environment.drainLog();
+    const revision = this.read().revision();
     const { folder, db, disk } = this.environment;
     const use = fileUseOf(folder, db);
     return {
       ...use,
       quotaBytes: 0,
       disk: disk.measure(use, Environment.count),
-      noSpace: disk.obstacle(0)?.noSpace ?? false,
+      noSpace: this.environment.obstacle(0)?.noSpace ?? false,
       version: lmdbVersion(),
-      revision: this.environment.revision(),
+      revision,
     };
   }
 
@@ -372,14 +260,38 @@ class EmbeddedStore implements ShardStore {
   private checkDisk(changes: readonly Change[], entryBytes: number): void {
     let bytes = entryBytes;
     for (const change of changes) if ('put' in change) bytes += change.value.length;
-    const obstacle = this.environment.disk.obstacle(bytes);
+    const obstacle = this.environment.obstacle(bytes);
     if (obstacle !== undefined) throw obstacle;
   }
 
-  private refresh(): void {
+  private read(): Snapshot {
     this.check();
-    this.environment.refresh();
+    return this.environment.read();
   }
+}
+
+type Entries = Pick<Page, 'entries' | 'more'>;
+
+function readEntries(snapshot: Snapshot, start: Buffer, end: Buffer, limit: number): Entries {
+  const entries: KeyValue[] = [];
+  let bytes = 0;
+  for (const entry of snapshot.entries(start, end)) {
+    if (entries.length === limit || bytes >= PAGE_BYTES) return { entries, more: true };
+    entries.push(entry);
+    bytes += entry.value.length;
+  }
+  return { entries, more: false };
+}
+
+function readKeys(snapshot: Snapshot, start: Buffer, end: Buffer, limit: number): Entries {
+  const entries: KeyValue[] = [];
+  let bytes = 0;
+  for (const { key, modRevision, valueBytes } of snapshot.keys(start, end)) {
+    if (entries.length === limit || bytes >= KEYS_PAGE_BYTES) return { entries, more: true };
+    entries.push({ key, value: NOTHING, modRevision });
+    bytes += valueBytes;
+  }
+  return { entries, more: false };
 }
 
 const NOTHING = new Uint8Array(0);
@@ -394,8 +306,8 @@ function isUnwatched(change: Change): boolean {
   return change.unwatched === true;
 }
 
-function stepOf(change: Change): Step {
-  if ('put' in change) return { put: encodeKey(change.put), value: change.value };
-  if (change.upTo === undefined) return { delete: encodeKey(change.delete), upTo: undefined };
-  return { delete: encodeBound(change.delete), upTo: encodeBound(change.upTo) };
+function editOf(change: Change): Edit {
+  if ('put' in change) return { key: encodeKey(change.put), value: change.value };
+  if (change.upTo !== undefined) return { key: encodeBound(change.delete), upTo: encodeBound(change.upTo) };
+  return { key: encodeKey(change.delete), upTo: encodeBound(`${change.delete}\0`) };
 }

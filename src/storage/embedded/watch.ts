@@ -10,7 +10,8 @@
  * most every COMMITS_MS.
  */
 import type { Watch, WatchEvent } from '../store.ts';
-import { encodeBound, type Environment } from './environment.ts';
+import { encodeBound, encodeKey, type Environment } from './environment.ts';
+import type { KeyInfo, Snapshot } from './snapshot.ts';
 
 const POLL_MS = 100;
 const COMMITS_MS = 1_000;
@@ -41,15 +42,15 @@ export class EmbeddedWatch implements Watch {
     this.revision = afterRevision;
     this.timer = setInterval(() => this.poll(), POLL_MS);
     this.timer.unref();
-    environment.refresh();
-    this.shape = environment.shapeRevision();
+    const snapshot = environment.read();
+    this.shape = snapshot.shapeRevision();
     if (this.shape > afterRevision) {
       // A key may have been deleted since, which the current data cannot show.
       setImmediate(() => this.reset());
       return;
     }
     // There were only plain commits, which delete nothing, so the first poll will find all new keys.
-    for (const { key, modRevision } of this.read()) {
+    for (const { key, modRevision } of this.keysIn(snapshot)) {
       if (modRevision <= afterRevision) this.known.set(key, modRevision);
     }
   }
@@ -67,26 +68,26 @@ export class EmbeddedWatch implements Watch {
   }
 
   private poll(): void {
-    this.environment.refresh();
-    const revision = this.environment.revision();
+    const snapshot = this.environment.read();
+    const revision = snapshot.revision();
     if (revision === this.revision) return;
-    const shape = this.environment.shapeRevision();
+    const shape = snapshot.shapeRevision();
     const now = performance.now();
     if (shape === this.shape && now < this.readAt + COMMITS_MS) return;
     this.readAt = now;
     this.shape = shape;
     this.revision = revision;
-    const events = this.difference(revision);
+    const events = this.difference(snapshot, revision);
     if (events.length > 0) this.listener.onEvents(events);
   }
 
-  private difference(revision: number): WatchEvent[] {
+  private difference(snapshot: Snapshot, revision: number): WatchEvent[] {
     const events: WatchEvent[] = [];
     const known = new Map<string, number>();
-    for (const { bytes, key, modRevision } of this.read()) {
+    for (const { key, modRevision } of this.keysIn(snapshot)) {
       known.set(key, modRevision);
       if (this.known.get(key) === modRevision) continue;
-      events.push({ key, value: this.environment.db.getBinary(bytes), modRevision });
+      events.push(snapshot.get(encodeKey(key))!);
     }
     for (const key of this.known.keys()) {
       if (!known.has(key)) events.push({ key, value: undefined, modRevision: revision });
@@ -95,13 +96,7 @@ export class EmbeddedWatch implements Watch {
     return events.sort((a, b) => a.modRevision - b.modRevision);
   }
 
-  private read(): { bytes: Buffer; key: string; modRevision: number }[] {
-    if (Buffer.compare(this.from, this.to) >= 0) return [];
-    const found: { bytes: Buffer; key: string; modRevision: number }[] = [];
-    const keys = [...this.environment.db.getKeys({ start: this.from, end: this.to })];
-    for (const bytes of keys) {
-      found.push({ bytes, key: bytes.toString('utf8'), modRevision: this.environment.modRevision(bytes) });
-    }
-    return found;
+  private keysIn(snapshot: Snapshot): KeyInfo[] {
+    return Buffer.compare(this.from, this.to) >= 0 ? [] : [...snapshot.keys(this.from, this.to)];
   }
 }

@@ -6,6 +6,7 @@
  */
 import { ABORT_MUTATIONS } from './aborts.ts';
 import type { Mutation } from './mutation.ts';
+import { COMMIT_LOG_MUTATIONS } from './commit-log.ts';
 import { COMMIT_MUTATIONS } from './commits.ts';
 import { EVICTION_MUTATIONS } from './evictions.ts';
 import { FAST_PATH_MUTATIONS } from './fast-path.ts';
@@ -467,6 +468,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...MOVE_MUTATIONS,
   ...EVICTION_MUTATIONS,
   ...COMMIT_MUTATIONS,
+  ...COMMIT_LOG_MUTATIONS,
   ...REPORT_MUTATIONS,
   ...RESTORE_MUTATIONS,
   ...STANDBY_MUTATIONS,

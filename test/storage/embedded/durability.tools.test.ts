@@ -28,7 +28,7 @@ const strace = await provideStrace().catch((error: Error) => {
 });
 
 it.skipIf(strace === undefined)(
-  'each response comes after the pages were flushed and the meta page was written through',
+  'each response comes after a write through to the log, or after both flushes of LMDB',
   async () => {
     const committer = compileScript('committer');
     const folder = mkdtempSync(join(tmpdir(), 'holdfast-traced-'));
@@ -43,7 +43,7 @@ it.skipIf(strace === undefined)(
       stdio: ['ignore', 'pipe', 'ignore'],
       detached: true,
     });
-    for await (const line of createInterface(child.stdout)) if (line === '20') break;
+    for await (const line of createInterface(child.stdout)) if (line === '100') break;
     process.kill(-child.pid!, 'SIGKILL');
     await once(child, 'close');
 
@@ -51,8 +51,11 @@ it.skipIf(strace === undefined)(
     const opened = lines.filter((line) => line.includes('/data.mdb"'));
     const throughMeta = /= (\d+)$/.exec(opened.find((line) => line.includes('O_DSYNC'))!)![1];
     const data = /= (\d+)$/.exec(opened.filter((line) => !line.includes('O_DSYNC')).at(-1)!)![1];
-    // The order must be: write the pages, flush, write the meta page, respond.
-    const steps = lines.flatMap((line) => {
+    const logOpened = lines.findIndex((line) => /commits\.log".*O_DSYNC/.test(line));
+    const log = /= (\d+)$/.exec(lines[logOpened])![1];
+    // The order in LMDB must be: write the pages, flush, write the meta page, respond.
+    const steps = lines.slice(logOpened).flatMap((line) => {
+      if (new RegExp(`pwrite64\\(${log},`).test(line)) return ['log'];
       if (/ write\(1, "\d+\\n"/.test(line)) return ['response'];
       if (new RegExp(`fdatasync\\(${data}\\)? .*= 0`).test(line)) return ['flush'];
       if (new RegExp(`pwrite64\\(${throughMeta},`).test(line)) return ['meta'];
@@ -61,6 +64,8 @@ it.skipIf(strace === undefined)(
     });
     const upTo = steps.lastIndexOf('response');
     const order = steps.slice(steps.indexOf('response') + 1, upTo + 1).join(' ');
-    expect(order).toMatch(/^((pages )+flush meta response ?){15,}$/);
+    // The log fills up after about 50 of these commits.
+    expect(order).toMatch(/^(log response ){15,}(pages )+flush meta response log/);
+    expect(order).toMatch(/^((log|(pages )+flush meta) response ?){15,}$/);
   },
 );

@@ -2,13 +2,11 @@
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setImmediate as turn } from 'node:timers/promises';
 import { Worker } from 'node:worker_threads';
 import { open } from 'lmdb';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { causeOf } from '../../../src/storage/outage.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
-import { encodeKey, Environment } from '../../../src/storage/embedded/environment.ts';
 import { openEmbeddedStore } from '../../../src/storage/embedded/store.ts';
 import { ShardError, type Change, type ShardStore, type WatchEvent } from '../../../src/storage/store.ts';
 import { compileScript, type Script } from './compile.ts';
@@ -210,23 +208,6 @@ describe('a thread that could not write in time', () => {
     await put('after');
     expect(await keys()).toEqual(['after']);
     expect((await store.status()).revision).toBe(1);
-  });
-});
-
-describe('a blocked thread', () => {
-  it('has its commit completed in the background', async () => {
-    const { revision } = await put('term/t');
-    const commit = commitOf('t', 1, revision);
-    const done = store.commit(commit);
-    // LMDB starts at the end of the turn.
-    await turn();
-    const environment = Environment.open(join(folder, 's0'));
-    const key = encodeKey(commit.journalKey);
-    const until = performance.now() + LIMITS.commitTimeoutMs;
-    while (environment.modRevision(key) === 0 && performance.now() < until) environment.refresh();
-    expect(environment.modRevision(key)).toBe(revision + 1);
-    expect(await done).toEqual({ succeeded: true, revision: revision + 1 });
-    await environment.close();
   });
 });
 

@@ -130,18 +130,27 @@ export async function countGroupCheckpoints({ folder, etcd }: Place): Promise<nu
   return Promise.all(counting);
 }
 
+/** The files of a shard, by the extension of their fixture. Releases up to 0.10.0 have no commit log. */
+const FILES = Object.entries({ mdb: 'data.mdb', log: 'commits.log' });
+
 async function saveFiles(release: string, folder: string): Promise<void> {
-  for (const shard of SHARDS) {
-    const data = await readFile(join(folder, 'data', shard, 'data.mdb'));
-    await writeFile(join(folderOf(release), `${shard}.mdb.gz`), gzipSync(data, { level: 9 }));
-  }
+  for (const shard of SHARDS)
+    for (const [extension, name] of FILES) {
+      const path = join(folder, 'data', shard, name);
+      if (!existsSync(path)) continue;
+      const packed = gzipSync(await readFile(path), { level: 9 });
+      await writeFile(join(folderOf(release), `${shard}.${extension}.gz`), packed);
+    }
 }
 
 async function restoreFiles(release: string, folder: string): Promise<void> {
   for (const shard of SHARDS) {
     await mkdir(join(folder, 'data', shard), { recursive: true });
-    const data = gunzipSync(await readFile(join(folderOf(release), `${shard}.mdb.gz`)));
-    await writeFile(join(folder, 'data', shard, 'data.mdb'), data);
+    for (const [extension, name] of FILES) {
+      const path = join(folderOf(release), `${shard}.${extension}.gz`);
+      if (existsSync(path))
+        await writeFile(join(folder, 'data', shard, name), gunzipSync(await readFile(path)));
+    }
   }
 }
 
