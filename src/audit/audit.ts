@@ -110,7 +110,7 @@ export class AuditThread implements AuditTrail, AuditQueries {
       // the limit.
       const timer = setTimeout(() => reject(new AuditUnavailable(late)), this.queryMs);
       this.pending.set(++this.lastId, { resolve, reject, timer });
-      this.send({ kind: 'query', id: this.lastId, query });
+      this.send({ kind: 'query', id: this.lastId, query, withinMs: this.queryMs / 2 });
     });
   }
 

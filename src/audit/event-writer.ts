@@ -38,6 +38,7 @@ export const FIELD_COUNT = Object.keys(Field).length;
 /** The event that was written last. The next event overwrites all of it. */
 export interface CurrentEvent {
   readonly slot: number;
+  readonly timeMs: number;
   readonly json: Uint8Array;
   /**
    * The JSON members that can't be derived from the position in the chain, divided into fields: `fields[i]` is
@@ -126,6 +127,7 @@ const NUL = 0;
 /** Each event takes its position and its `previous` from the slot's head, which the caller must set first. */
 export class EventWriter implements CurrentEvent {
   slot = 0;
+  timeMs = NaN;
   fieldCount = 0;
   readonly fields = new Uint8Array(FIELD_COUNT);
   readonly fieldStarts = new Int32Array(FIELD_COUNT + 1);
@@ -141,7 +143,6 @@ export class EventWriter implements CurrentEvent {
   private readonly prefixes = Array.from<Uint8Array | undefined>({ length: LIMITS.auditEventBytesMax });
   /** The bytes before this offset are the same in all events. */
   private readonly slotAt: number;
-  private timeMs = NaN;
   private time!: Phrase;
   private readonly sessions: DecodeCache<Phrase>;
   private readonly principals = new DecodeCache((bytes) => bytes.toString());

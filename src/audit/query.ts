@@ -14,7 +14,7 @@ export interface Query {
   readonly from?: string;
   readonly to?: string;
   readonly limit: number;
-  readonly cursor?: LogCursor;
+  readonly cursor?: LogCursor | undefined;
 }
 
 /** A position in the log: a group, and how many of its events to skip. */
@@ -27,7 +27,7 @@ export interface LogCursor {
 
 export const LOG_ID_MAX = 99_999;
 
-/** One page of results, newest first. */
+/** One page of results, newest first. A page that took long to find can be short or empty although more follow. */
 export interface Found {
   /** Each event as JSON. */
   readonly events: readonly string[];
@@ -60,9 +60,12 @@ export interface AuditTrail {
   rejected(code: RejectionCode, rejected: RejectedRequests): void;
 }
 
-/** Whether an event matches the query. Gaps and moves concern every lock of their slot. */
-export function matches({ about, namespace, prefixes, from, to }: Query, event: AuditEvent): boolean {
-  if ((from !== undefined && event.time < from) || (to !== undefined && event.time > to)) return false;
+export function isInRange({ from, to }: Query, time: string): boolean {
+  return (from === undefined || time >= from) && (to === undefined || time <= to);
+}
+
+/** Whether an event matches the query, apart from its time. Gaps and moves concern every lock of their slot. */
+export function matches({ about, namespace, prefixes }: Query, event: AuditEvent): boolean {
   if (event.event === 'gap' || event.event === 'moved') return 'lock' in about;
   if (event.namespace !== namespace) return false;
   if (prefixes?.some((prefix) => event.lock?.startsWith(prefix)) === false) return false;

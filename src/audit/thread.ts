@@ -38,7 +38,7 @@ export interface AuditThreadData {
 
 /** main → audit thread. */
 export type AuditTask =
-  | { readonly kind: 'query'; readonly id: number; readonly query: Query }
+  | { readonly kind: 'query'; readonly id: number; readonly query: Query; readonly withinMs: number }
   | { readonly kind: 'shards'; readonly shards: readonly ShardSettings[] }
   | { readonly kind: 'rejected'; readonly code: RejectionCode; readonly rejected: RejectedRequests }
   | { readonly kind: 'slots'; readonly owned: ReadonlyMap<string, number> }
@@ -102,9 +102,9 @@ async function serve(main: MessagePort, data: AuditThreadData): Promise<void> {
     (kafka && (await openKafka(kafka, { identity, trimmer, slotsOwned, onSent }, stageOf))) ?? {};
   publisher?.setStores(shards.stores, shards.lasting);
   const timer = setInterval(() => void rejections?.publish(Date.now()), LIMITS.rejectedEveryMs);
-  const ended = Promise.all([history?.follower.run(), publisher?.run()]);
+  const ended = Promise.all([history?.run(), publisher?.run()]);
   main.on('message', (task: AuditTask) => {
-    if (task.kind === 'query') void respond(task.id, task.query);
+    if (task.kind === 'query') void respond(task.id, task.query, task.withinMs);
     else if (task.kind === 'shards') {
       shards.set(task.shards);
       trimmer.setStores(shards.stores);
@@ -116,9 +116,9 @@ async function serve(main: MessagePort, data: AuditThreadData): Promise<void> {
     else void stop();
   });
 
-  async function respond(id: number, query: Query): Promise<void> {
+  async function respond(id: number, query: Query, withinMs: number): Promise<void> {
     try {
-      post({ kind: 'found', id, found: await history!.find(query) });
+      post({ kind: 'found', id, found: await history!.find(query, withinMs) });
     } catch (error) {
       if (error instanceof AuditUnavailable) post({ kind: 'unavailable', id, why: error.message });
       else post({ kind: 'failed', id, error: error as Error });

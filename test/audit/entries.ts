@@ -13,6 +13,8 @@ export const WALL = Date.parse('2026-12-18T03:12:00.000Z');
 export class Entries {
   readonly trail: TrailWriter;
   readonly rig: SlotRig;
+  /** The time of the next entries. By default it follows the rig's clock. */
+  wallMs: number | undefined;
 
   constructor(hasAllRenewals = false) {
     this.trail = new TrailWriter(hasAllRenewals);
@@ -22,7 +24,7 @@ export class Entries {
   /** Runs a step. Returns its entry, if it has one. */
   step(step: Step): Uint8Array | undefined {
     runStep(this.rig, step);
-    return this.trail.take(WALL + this.rig.now, this.rig.now)?.slice();
+    return this.trail.take(this.wallMs ?? WALL + this.rig.now, this.rig.now)?.slice();
   }
 
   run(op: OpWords): Uint8Array {

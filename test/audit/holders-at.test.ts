@@ -60,7 +60,10 @@ function trailOf(events: readonly ShownEvent[]): Trail {
   async function* eventsFrom(from: string): AsyncIterable<ShownEvent> {
     yield* events.filter(({ time }) => time >= from).toReversed();
   }
-  return { events: eventsFrom(''), eventsFrom, latestTime: timeOf(100) };
+  async function* eventsUpTo(to = '9'): AsyncIterable<ShownEvent> {
+    yield* events.slice(0, events.findLastIndex(({ time }) => time <= to) + 1).toReversed();
+  }
+  return { events: eventsFrom(''), eventsFrom, eventsUpTo, latestTime: timeOf(100) };
 }
 
 async function ask(
@@ -68,7 +71,10 @@ async function ask(
   at: number,
   more: Partial<Trail>,
 ): Promise<{ tokens: number[]; complete: boolean }> {
-  const { holders, complete } = await holdersAt({ ...trailOf(events), ...more }, timeOf(at));
+  const whole = await holdersAt({ ...trailOf(events), ...more }, timeOf(at));
+  // A search that begins near that time, as in a long trail, can differ only in that later gaps don't spoil it.
+  const { holders, complete } = await holdersAt({ ...trailOf(events), ...more }, timeOf(at), 3);
+  if (whole.complete || !complete) expect([holders, complete]).toEqual([whole.holders, whole.complete]);
   return { tokens: tokensOf(holders.map(({ claim }) => claim)), complete };
 }
 
@@ -189,4 +195,28 @@ it('knows all holders of a semaphore whose permits are all taken', async () => {
   const claim = { fencingToken: 5, mode: 'semaphore', limit: 3, permits: 3 };
   const granted = { ...claim, time: timeOf(5), number: 5, event: 'granted' };
   expect(await ask([granted], 5, {})).toEqual({ tokens: [5], complete: true });
+});
+
+it('reads only the events around the given time, however many follow', async () => {
+  const events = Array.from({ length: 50_000 }, (_, i): ShownEvent => {
+    const event = i % 2 === 0 ? 'granted' : 'released';
+    return { time: timeOf(i + 1), number: i + 1, event, fencingToken: i + 1 - (i % 2) };
+  });
+  const whole = trailOf(events);
+  let read = 0;
+  async function* counted(source: AsyncIterable<ShownEvent>): AsyncIterable<ShownEvent> {
+    for await (const event of source) yield (read++, event);
+  }
+  const trail: Trail = {
+    events: counted(whole.events),
+    eventsFrom: (from, last) => counted(trailOf(events.slice(0, last.number)).eventsFrom(from, last)),
+    eventsUpTo: (to) => counted(whole.eventsUpTo!(to)),
+    latestTime: timeOf(60_000),
+    holdersNow: [],
+  };
+  expect(await holdersAt(trail, timeOf(101))).toMatchObject({
+    holders: [{ granted: { number: 101 }, ended: { number: 102 } }],
+    complete: true,
+  });
+  expect(read).toBeLessThan(1_100);
 });

@@ -91,6 +91,77 @@ describe('the audit log', () => {
     expect([...seen, ...numbers(found)]).toEqual([6, 5, 2, 1]);
   });
 
+  describe('with times that are out of order', () => {
+    const LOCK = { slot: SLOT, lock: 'a' };
+    const timeAt = (second: number): string => new Date(WALL + second * 1_000).toISOString();
+    /** Group `i` has the second `i`, except for those of a wrong clock. */
+    const SECONDS = Array.from({ length: 150 }, (_, i) => ({ 20: 9_000, 70: -9_000, 128: 5 })[i] ?? i);
+
+    beforeEach(async () => {
+      for (const [i, second] of SECONDS.entries()) {
+        entries.wallMs = WALL + second * 1_000;
+        await hold(i % 7 === 0 ? 'b' : 'a', i % 3 === 0 ? 'ops' : 'ci');
+      }
+    });
+
+    /** Reads all pages, with a page per group at most. */
+    function readAll(about: Query['about'], more: Partial<Query>): { events: string[]; pages: number } {
+      const events: string[] = [];
+      for (let pages = 1, cursor: Query['cursor']; ; pages++) {
+        const page = log.find({ about, namespace: undefined, limit: 100, ...more, cursor }, () => true);
+        events.push(...page.events);
+        if ((cursor = page.next) === undefined) return { events, pages };
+      }
+    }
+
+    function checkRanges(): void {
+      const all = [...log.eventsOfSlot(SLOT)].reverse();
+      const second = fc.option(fc.integer({ min: -5, max: 155 }).map(timeAt), { nil: undefined });
+      const check = fc.property(
+        second,
+        second,
+        fc.integer({ min: 1, max: 3 }),
+        fc.boolean(),
+        (from, to, limit, isLock) => {
+          const expected = all.filter((text) => {
+            const { time, lock, principal } = JSON.parse(text) as AuditEvent;
+            return (
+              time >= (from ?? '') && time <= (to ?? '9') && (isLock ? lock === 'a' : principal === 'ops')
+            );
+          });
+          const range = { ...(from && { from }), ...(to && { to }), limit };
+          expect(readAll(isLock ? LOCK : { principal: 'ops' }, range).events).toEqual(expected);
+        },
+      );
+      fc.assert(check, { numRuns: 30 });
+    }
+
+    it('reads only the groups with the times of a query, also those of older versions once they are indexed', async () => {
+      const groupsRead = (): number[] =>
+        [{ from: timeAt(149) }, { from: timeAt(5), to: timeAt(6) }, { to: timeAt(0) }].map(
+          (range) => readAll(LOCK, range).pages,
+        );
+      expect(groupsRead()).toEqual([2, 3, 2]);
+      checkRanges();
+      await editStored((db) => {
+        for (const key of db.getKeys({ start: Buffer.from('t') })) db.removeSync(key);
+      });
+      expect(groupsRead()).toEqual([150, 150, 150]);
+      expect(await log.indexOlderGroups(() => true)).toBe(false);
+      checkRanges();
+      expect(await log.indexOlderGroups(() => false)).toBe(true);
+      expect(groupsRead()).toEqual([2, 3, 2]);
+      checkRanges();
+    });
+
+    it('continues behind the last event of a page with other times, and deletes the index with the events', async () => {
+      const { next: cursor } = ask(LOCK, { to: timeAt(25), from: timeAt(22), limit: 8 });
+      expect(numbers(ask(LOCK, { cursor, limit: 2 }))).toEqual([42, 41]);
+      await idle(WALL + 31 * DAY_MS);
+      await editStored((db) => expect(db.getKeysCount({ start: Buffer.from('t') })).toBe(1));
+    });
+  });
+
   it('continues after it is reopened', async () => {
     await hold('a', 'ci');
     const { reader } = log;

@@ -1,5 +1,6 @@
 /** Fills the audit log of this process from the shards, and responds to queries from it. */
-import { systemClock } from '../../platform/clock.ts';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { sleep, systemClock } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import type { ShardStore } from '../../storage/store.ts';
 import type { Bookmark } from '../../storage/trail/readers.ts';
@@ -9,6 +10,11 @@ import { DeletionReports } from './deletions.ts';
 import type { AuditLog } from './log.ts';
 import { AuditUnavailable, type Found, type Query } from '../query.ts';
 import type { Stage } from '../stage.ts';
+
+/** Searching and indexing work for this long at a time. The follower and other queries pass in between. */
+const STEP_MS = 20;
+/** Indexing rests for this long after a step, which leaves most of the thread to the follower. */
+const INDEX_REST_MS = 60;
 
 export class History {
   readonly log: AuditLog;
@@ -47,8 +53,19 @@ export class History {
     onWritten(log.bookmark);
   }
 
-  /** The result has everything that was committed before the query. @throws AuditUnavailable */
-  async find(query: Query): Promise<Found> {
+  /** Runs until `stop`. */
+  async run(): Promise<void> {
+    await Promise.all([this.follower.run(), this.indexOlderGroups()]);
+  }
+
+  /**
+   * The result has everything that was committed before the query.
+   *
+   * @param withinMs after this time, the page ends where the search has got to
+   * @throws AuditUnavailable
+   */
+  async find(query: Query, withinMs: number): Promise<Found> {
+    const endAt = systemClock.now() + withinMs;
     // The disk may have space again.
     if (this.failure !== undefined) await this.write();
     await new Promise<void>((resolve, reject) => {
@@ -59,7 +76,32 @@ export class History {
         .finally(() => this.waiting.delete(reject));
     });
     await this.write();
-    return this.log.find(query);
+    const events: string[] = [];
+    for (let { cursor } = query; ;) {
+      const { events: more, next } = this.log.find(
+        { ...query, cursor, limit: query.limit - events.length },
+        startStep(),
+      );
+      events.push(...more);
+      if (next === undefined || events.length === query.limit) return { events, next };
+      await nextTurn();
+      if (this.isStopping || systemClock.now() > endAt) return { events, next };
+      cursor = next;
+    }
+  }
+
+  private async indexOlderGroups(): Promise<void> {
+    let isDone = false;
+    const step = async (): Promise<void> => void (isDone = await this.log.indexOlderGroups(startStep()));
+    while (!this.isStopping) {
+      const hasWorked = await this.stage.attempt(
+        'index',
+        'the audit log cannot be indexed by time; retrying',
+        step,
+      );
+      if (isDone) return;
+      await sleep(systemClock, hasWorked ? INDEX_REST_MS : LIMITS.trailPollMs);
+    }
   }
 
   async stop(): Promise<void> {
@@ -92,4 +134,10 @@ export class History {
     this.stage.succeeded('deliver');
     this.writtenAt = systemClock.now();
   }
+}
+
+/** Returns a function that tells whether the step is over. */
+function startStep(): () => boolean {
+  const endAt = systemClock.now() + STEP_MS;
+  return () => systemClock.now() > endAt;
 }

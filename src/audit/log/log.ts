@@ -5,10 +5,11 @@
  * value, so a lock's history is found through its slot, without an index of names. The keys, with big-endian
  * numbers:
  *
- *   'e' slot:u16 group:u48             events of a slot: see `decodeEvents`
+ *   'e' slot:u16 group:u48             events of a slot: see slot-events.ts
  *   'g' group:u48                      JSON: time, bytes, slots, principals
  *   'p' principal 0 group:u48          slots:u16*, which have events of this principal
  *   'h' slot:u16                       JSON: where the chain of the slot ends
+ *   't' block:u48                      the times of the groups' events: see time-index.ts
  *   's'                                JSON: format, last group, bytes, running time, how far each shard was read
  *
  * Age is measured in running time: how long the log has been open, by the monotonic clock, summed over restarts.
@@ -18,22 +19,23 @@ import { Buffer } from 'node:buffer';
 import { randomUUID } from 'node:crypto';
 import { existsSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { inflateRawSync } from 'node:zlib';
 import type { RootDatabase } from 'lmdb';
 import { ConfigError } from '../../platform/config/error.ts';
 import { checkDataFile } from '../../storage/embedded/data-file.ts';
 import { areOnSameDisk, diskSpaceOf, fileUseOf } from '../../storage/embedded/disk-space.ts';
 import { lmdb } from '../../storage/embedded/lmdb.ts';
-import { type AuditEvent, eventText, hashOfEvent } from '../event.ts';
 import type { CurrentEvent } from '../event-writer.ts';
 import type { Bookmark } from '../../storage/trail/readers.ts';
 import type { Progress } from '../follower.ts';
 import type { Head } from '../heads.ts';
-import { DICTIONARY } from './deflater.ts';
 import type { Deletion } from './deletions.ts';
+import { groupIn, groupKey, headKey, key, LAST_GROUP, principalKey, slotKey, slotList } from './keys.ts';
 import { type CompressedEvents, PendingEvents } from './pending-events.ts';
 import { saveIntervalMs } from '../running-time.ts';
-import { type Found, matches, type Query } from '../query.ts';
+import type { Found, Query } from '../query.ts';
+import { Search } from './search.ts';
+import { inflate, SlotEvents } from './slot-events.ts';
+import { TimeIndex, type TimeSpan } from './time-index.ts';
 
 /** The log leaves this much of its disk, or a quarter of a small one, for its deletions and for embedded shards. */
 const RESERVE_BYTES = 64 * 1024 * 1024;
@@ -47,18 +49,14 @@ const PAGE_BYTES = 4_096;
 const PRIVATE = 0o700;
 const FORMAT = 'holdfast audit 1';
 const UNWRITABLE = 'the audit log cannot be written';
-const GROUP_BYTES = 6;
+const NO_SPACE = `${UNWRITABLE}: No space left on device. Enlarge its disk, or lower --audit-mib`;
 const BRACE = 0x7b;
-/** Greater than any group number. */
-const LAST_GROUP = 2 ** 48 - 1;
 const MAP_BYTES = 1024 * 1024 * 1024;
 const DAY_MS = 86_400_000;
 /** How often an idle log stores its running time. */
 const SAVE_EVERY_MS = { min: 1_000, max: 600_000 };
 /** Estimated size of the keys and records that accompany a slot's events. */
 const OVERHEAD_BYTES = 64;
-
-const POSITION = /"slot":(\d+),"number":(\d+),"place":(\d+)/;
 
 interface State extends Bookmark {
   readonly format: string;
@@ -103,6 +101,9 @@ export class AuditLog {
   onDeleted: (deletion: Deletion) => void = () => {};
   private readonly folder: string;
   private readonly db: RootDatabase<Buffer, Buffer>;
+  private readonly times: TimeIndex;
+  /** All later groups are in the time index. */
+  private unindexedUpTo: number;
   private state: State;
   private readonly retention: Retention;
   private readonly pending = new PendingEvents();
@@ -121,6 +122,8 @@ export class AuditLog {
   private constructor(folder: string, db: RootDatabase<Buffer, Buffer>, state: State, retention: Retention) {
     this.folder = folder;
     this.db = db;
+    this.times = new TimeIndex(db);
+    this.unindexedUpTo = state.group;
     this.retention = retention;
     this.ranMs = this.ranMsAtOpen = state.ranMs ?? 0;
     const last = this.readGroup(state.group);
@@ -177,7 +180,7 @@ export class AuditLog {
   /** Whether retention has deleted old events, in which case a slot may have none left. */
   get isShortened(): boolean {
     const [oldest] = this.db.getKeys({ start: key('g'), end: key('h'), limit: 1 });
-    return (oldest?.readUIntBE(1, GROUP_BYTES) ?? this.state.group + 1) > 1;
+    return (oldest === undefined ? this.state.group + 1 : groupIn(oldest)) > 1;
   }
 
   /** When the oldest events were written, in ms since the epoch. Null if there are none. */
@@ -244,7 +247,7 @@ export class AuditLog {
   }
 
   private async writeGroup(
-    { slots, principals, heads, positions, histories }: SealedGroup,
+    { slots, principals, span, heads, positions, histories }: SealedGroup,
     wallMs: number,
   ): Promise<void> {
     const { ranMs } = this;
@@ -256,8 +259,7 @@ export class AuditLog {
       values.push([slotKey(slot, number), value]);
     }
     // LMDB prints each failed commit to standard error, bypassing the process's log.
-    if (!(await this.makeRoom(bytes, slots.size + heads.size)))
-      throw new Error(`${UNWRITABLE}: No space left on device. Enlarge its disk, or lower --audit-mib`);
+    if (!(await this.makeRoom(bytes, slots.size + heads.size))) throw new Error(NO_SPACE);
     for (const [slot, head] of heads) values.push([headKey(slot), encodeHead(head)]);
     for (const [principal, of] of principals)
       values.push([principalKey(principal, number), slotList([...of])]);
@@ -274,6 +276,7 @@ export class AuditLog {
       let next: State = { ...this.state, ranMs, positions, histories };
       if (slots.size > 0) {
         void this.db.put(groupKey(number), Buffer.from(JSON.stringify(group)));
+        this.times.put(number, span);
         next = { ...next, group: number, bytes: this.deleteOld(this.state.bytes + bytes, deleted) };
       }
       void this.db.put(key('s'), Buffer.from(JSON.stringify(next)));
@@ -341,9 +344,14 @@ export class AuditLog {
     const { at, bytes, slots, principals } = group;
     const isTooOld = this.ageMsOf(group) > this.retention.days * DAY_MS;
     if (total <= this.retention.bytesMax && !isTooOld) return undefined;
-    const number = oldest.key.readUIntBE(1, GROUP_BYTES);
+    const number = groupIn(oldest.key);
     const indexes = principals.map((principal) => principalKey(principal, number));
-    const keys = [...indexes, ...slots.map((slot) => slotKey(slot, number)), groupKey(number)];
+    const keys = [
+      ...indexes,
+      ...slots.map((slot) => slotKey(slot, number)),
+      ...this.times.keysUpTo(number),
+      groupKey(number),
+    ];
     return { keys, bytes, limit: isTooOld ? 'audit-days' : 'audit-mib', writtenMs: at };
   }
 
@@ -376,57 +384,55 @@ export class AuditLog {
     return { room: free + bytes - bytesInUse, reserve, bytesInUse };
   }
 
-  /** Runs a query. Returns the newest events first. */
-  find(query: Query): Found {
-    const { about, cursor } = query;
-    const group = cursor?.group ?? LAST_GROUP;
-    if ('slot' in about) {
-      const range = { start: slotKey(about.slot, group), end: slotKey(about.slot, 0), reverse: true };
-      const groups = this.db.getRange(range).map(({ key: at, value }) => ({
-        group: at.readUIntBE(3, GROUP_BYTES),
-        texts: () => this.decodeEvents(value),
-      }));
-      return collect(groups, query);
+  /** Runs a query, until `isTimeUp` at the latest. Returns the newest events first. */
+  find(query: Query, isTimeUp = (): boolean => false): Found {
+    const { db, times, state } = this;
+    return new Search({ db, times, cluster: state.cluster, lastGroup: state.group }, query).run(isTimeUp);
+  }
+
+  /** Adds groups of older versions to the time index, newest first, until `isTimeUp`. Returns whether all are in it. */
+  async indexOlderGroups(isTimeUp: () => boolean): Promise<boolean> {
+    const spans = new Map<number, TimeSpan>();
+    let number = this.times.newest(this.unindexedUpTo);
+    let group = this.readGroup(number);
+    while (group !== undefined && (spans.size === 0 || !isTimeUp())) {
+      spans.set(number, this.measure(number, group));
+      number = this.times.newest(number - 1);
+      group = this.readGroup(number);
     }
-    const { principal } = about;
-    const range = { start: principalKey(principal, group), end: principalKey(principal, 0), reverse: true };
-    const groups = this.db.getRange(range).map(({ key: at, value }) => {
-      const number = at.readUIntBE(at.length - GROUP_BYTES, GROUP_BYTES);
-      return { group: number, texts: () => this.eventsOfGroup(number, slotsIn(value)) };
-    });
-    return collect(groups, query);
+    const write = async (): Promise<void> => {
+      if (!(await this.makeRoom(0, spans.size))) throw new Error(NO_SPACE);
+      await this.commit(() => {
+        for (const [one, span] of spans) this.times.put(one, span);
+        return this.state;
+      });
+    };
+    if (spans.size > 0) await (this.writing = this.writing.then(write, write));
+    this.unindexedUpTo = number;
+    return group === undefined;
   }
 
-  /** Returns the events of the given slots in one group, sorted by time. */
-  private eventsOfGroup(group: number, slots: readonly number[]): string[] {
-    const texts = slots.flatMap((slot) => this.decodeEvents(this.db.getBinary(slotKey(slot, group))!));
-    const timed = texts.map((text) => ({ text, time: (JSON.parse(text) as AuditEvent).time }));
-    return timed.sort((a, b) => (a.time < b.time ? -1 : Number(a.time > b.time))).map(({ text }) => text);
-  }
-
-  /**
-   * Decodes a stored value into the JSON of its events. The value holds the schema version, the hash of the
-   * preceding event, and each event's members; the rest of each event is derived from these. Values written
-   * by older versions hold complete events.
-   */
-  private decodeEvents(value: Buffer): string[] {
-    const lines = inflateRawSync(value, { dictionary: DICTIONARY }).toString().split('\n');
-    if (lines[0].startsWith('{')) return lines;
-    const [version, hash] = lines[0].split(' ');
-    let previous = hash === '' ? undefined : hash;
-    return lines.slice(1).map((members) => {
-      const [, slot, number, place] = POSITION.exec(members)!.map(Number);
-      const of = { version: Number(version), cluster: this.state.cluster, slot, number, place, previous };
-      const text = eventText(of, members);
-      previous = hashOfEvent(text);
-      return text;
-    });
+  private measure(number: number, { slots }: Group): TimeSpan {
+    let [firstMs, lastMs] = [Infinity, -Infinity];
+    for (const slot of slots) {
+      // A group can be half deleted.
+      const value = this.db.getBinary(slotKey(slot, number));
+      if (value === undefined) continue;
+      const events = new SlotEvents(inflate(value), this.state.cluster);
+      for (const time of new Set(events.lines.map((_, i) => events.timeOf(i)))) {
+        firstMs = Math.min(firstMs, Date.parse(time));
+        lastMs = Math.max(lastMs, Date.parse(time));
+      }
+    }
+    return { firstMs, lastMs };
   }
 
   /** Returns all events of a slot, oldest first. */
   *eventsOfSlot(slot: number): IterableIterator<string> {
-    for (const { value } of this.db.getRange({ start: slotKey(slot, 0), end: slotKey(slot, LAST_GROUP) }))
-      yield* this.decodeEvents(value);
+    for (const { value } of this.db.getRange({ start: slotKey(slot, 0), end: slotKey(slot, LAST_GROUP) })) {
+      const events = new SlotEvents(inflate(value), this.state.cluster);
+      for (let i = 0; i < events.lines.length; i++) yield events.textOf(i);
+    }
   }
 
   async close(): Promise<void> {
@@ -470,23 +476,6 @@ function stateIn(db: RootDatabase<Buffer, Buffer>, folder: string): State | unde
   throw new ConfigError(`the audit folder ${folder} has data of another program or version`);
 }
 
-/** Collects matching events from the groups, newest first, up to the query's limit. */
-function collect(
-  groups: Iterable<{ readonly group: number; readonly texts: () => string[] }>,
-  query: Query,
-): Found {
-  const { cursor, limit } = query;
-  const events: string[] = [];
-  for (const { group, texts } of groups) {
-    const lines = texts().reverse();
-    for (let i = cursor?.group === group ? cursor.skip : 0; i < lines.length; i++) {
-      if (events.length === limit) return { events, next: { group, skip: i } };
-      if (matches(query, JSON.parse(lines[i]) as AuditEvent)) events.push(lines[i]);
-    }
-  }
-  return { events, next: undefined };
-}
-
 function encodeHead({ number, ordinal, ...rest }: Head): Buffer {
   return Buffer.from(JSON.stringify({ number, place: ordinal, ...rest } satisfies StoredHead));
 }
@@ -494,46 +483,4 @@ function encodeHead({ number, ordinal, ...rest }: Head): Buffer {
 function decodeHead(value: Buffer): Head {
   const { place, ...rest } = JSON.parse(value.toString()) as StoredHead;
   return { ...rest, ordinal: place };
-}
-
-function key(kind: string): Buffer {
-  return Buffer.from(kind, 'latin1');
-}
-
-function slotKey(slot: number, group: number): Buffer {
-  const at = Buffer.allocUnsafe(3 + GROUP_BYTES);
-  at.write('e', 'latin1');
-  at.writeUInt16BE(slot, 1);
-  at.writeUIntBE(group, 3, GROUP_BYTES);
-  return at;
-}
-
-function groupKey(group: number): Buffer {
-  const at = Buffer.alloc(1 + GROUP_BYTES);
-  at.write('g', 'latin1');
-  at.writeUIntBE(group, 1, GROUP_BYTES);
-  return at;
-}
-
-function headKey(slot: number): Buffer {
-  const at = Buffer.allocUnsafe(3);
-  at.write('h', 'latin1');
-  at.writeUInt16BE(slot, 1);
-  return at;
-}
-
-function principalKey(principal: string, group: number): Buffer {
-  const number = Buffer.alloc(GROUP_BYTES);
-  number.writeUIntBE(group, 0, GROUP_BYTES);
-  return Buffer.concat([Buffer.from(`p${principal}\0`), number]);
-}
-
-function slotList(slots: readonly number[]): Buffer {
-  const list = Buffer.alloc(2 * slots.length);
-  for (const [i, slot] of slots.entries()) list.writeUInt16BE(slot, 2 * i);
-  return list;
-}
-
-function slotsIn(list: Buffer): number[] {
-  return Array.from({ length: list.length / 2 }, (_, i) => list.readUInt16BE(2 * i));
 }

@@ -8,6 +8,7 @@ import {
   isBehind,
   lastRemoved,
   locate,
+  type Location,
   type Range,
   spansOfClusters,
 } from '../../audit/archive/postgres/queries.ts';
@@ -52,12 +53,8 @@ async function holdersInArchive(
   const isLagging = await isBehind(database, at);
   const found = new Map<string, HoldersAt>();
   for (const location of await locate(database, name, range)) {
-    // `--from` and `--to` could hide grants and releases that decide the result.
-    const eventsFrom = (from?: string): AsyncIterable<ShownEvent> =>
-      parsed(eventsOfLock(database, name, { ...range, from, to: undefined }, [location]));
     const trail: Trail = {
-      events: eventsFrom(),
-      eventsFrom,
+      ...trailOf(database, name, range, location),
       latestTime: latestTime(),
       lastRemoved: await lastRemoved(database, location),
       completeSince: first,
@@ -67,6 +64,33 @@ async function holdersInArchive(
     found.set(location.cluster, await holdersAt(trail, at));
   }
   return combine(found, needsSpans(found) ? await spansOfClusters(database) : [], at);
+}
+
+/** Ignores `--from` and `--to`, which could hide grants and releases that decide the result. */
+function trailOf(
+  database: Database,
+  name: string,
+  { namespace }: Range,
+  location: Location,
+): Pick<Trail, 'events' | 'eventsFrom' | 'eventsUpTo'> {
+  const read = (bounds: Partial<Range>): AsyncIterable<ShownEvent> =>
+    parsed(
+      eventsOfLock(database, name, { namespace, from: undefined, to: undefined, ...bounds }, [location]),
+    );
+  async function* eventsUpTo(to: string | undefined): AsyncIterable<ShownEvent> {
+    const last = to === undefined ? undefined : await firstOf(read({ to }));
+    if (to === undefined || last !== undefined) yield* read({ lastNumber: last?.number });
+  }
+  return {
+    events: read({}),
+    eventsUpTo,
+    eventsFrom: (from, last) => read({ from, lastNumber: last.number }),
+  };
+}
+
+async function firstOf(events: AsyncIterable<ShownEvent>): Promise<ShownEvent | undefined> {
+  for await (const event of events) return event;
+  return undefined;
 }
 
 export async function archivedWho(principal: string, flags: HistoryFlags & ArchiveFlags): Promise<void> {

@@ -2,6 +2,8 @@
 import type { AuditEvent } from '../../audit/event.ts';
 import { AuditLog } from '../../audit/log/log.ts';
 import { type Holder, verifySlot } from '../../audit/verify.ts';
+import { queryOf } from '../../client/transport/reading.ts';
+import { withinRateLimit } from '../client/rate-limit.ts';
 import { readLock } from '../client/read-lock.ts';
 import { openClient, type ServiceFlags } from '../client/service.ts';
 import { quoted } from '../client/text.ts';
@@ -25,6 +27,8 @@ interface Checked {
 }
 
 const PAGE = 1_000;
+/** No event has this time, so a query for it reads nothing. */
+const NEVER = '9999-01-01T00:00:00Z';
 /**
  * A claim granted at least this long before the check began must be in the service's first list, despite
  * clock skew.
@@ -36,7 +40,7 @@ export async function verify(flags: VerifyFlags): Promise<boolean> {
   const startedAt = Date.now();
   const before = flags.offline ? undefined : await readHeld(flags);
   // The service responds to a history query only once the log has everything that was committed before it.
-  if (before !== undefined) await historyOf('-', flags);
+  if (before !== undefined) await readLock('-', `/history?limit=1&from=${NEVER}`, flags);
   const checked = await checkLog(flags.audit);
   const after = flags.offline ? undefined : await readHeld(flags);
   const { problems, events, slots, holders, keptSince } = checked;
@@ -98,8 +102,14 @@ async function checkLog(folder: string): Promise<Checked> {
 /** Reads the service's claims, as a map from name and fencing token to name. */
 async function readHeld(flags: ServiceFlags): Promise<Map<string, string>> {
   const held = new Map<string, string>();
-  for await (const { name, holders } of openClient(flags).list({ limit: PAGE }))
-    for (const { fencingToken } of holders) held.set(`${name} ${fencingToken}`, name);
+  const client = openClient(flags);
+  let cursor: string | undefined;
+  do {
+    const page = await withinRateLimit(client.list.bind(client, { limit: PAGE, cursor }));
+    for (const { name, holders } of page.locks)
+      for (const { fencingToken } of holders) held.set(`${name} ${fencingToken}`, name);
+    cursor = page.nextCursor;
+  } while (cursor !== undefined);
   return held;
 }
 
@@ -111,6 +121,15 @@ function unknownUpTo(history: readonly AuditEvent[], { deletedUpTo }: Checked): 
   return Math.max(0, ...gaps, ...deleted);
 }
 
+/** The lock's newest events, if it has any. */
 async function historyOf(name: string, flags: ServiceFlags): Promise<AuditEvent[]> {
-  return (await readLock<{ events: AuditEvent[] }>(name, `/history?limit=${PAGE}`, flags)).events;
+  const events: AuditEvent[] = [];
+  let cursor: string | undefined;
+  do {
+    const rest = `/history?${queryOf({ limit: PAGE, cursor })}`;
+    const page = await readLock<{ events: AuditEvent[]; nextCursor?: string }>(name, rest, flags);
+    events.push(...page.events);
+    cursor = page.nextCursor;
+  } while (cursor !== undefined && events.length < PAGE);
+  return events;
 }

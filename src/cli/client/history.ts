@@ -4,6 +4,7 @@ import { queryOf, readJson } from '../../client/transport/reading.ts';
 import { CommandError, Exit } from '../exit.ts';
 import { type HeldClaim, holdersAt, type HoldersAt, type ShownEvent, type Trail } from './holders-at.ts';
 import { isTerminal, type Row, writeJson, writeTable } from './output.ts';
+import { withinRateLimit } from './rate-limit.ts';
 import { readLock } from './read-lock.ts';
 import { serversOf, type ServiceFlags } from './service.ts';
 import { printable, quoted, showDuration } from './text.ts';
@@ -14,6 +15,11 @@ interface Page {
 }
 
 type ReadPage = (query: string) => Promise<Page>;
+
+interface Selection extends Partial<Pick<HistoryFlags, 'limit' | 'from' | 'to'>> {
+  readonly principal?: string;
+  readonly cursor?: string | undefined;
+}
 
 /** The times are in UTC, in the format of the events. */
 export interface HistoryFlags extends ServiceFlags {
@@ -65,14 +71,7 @@ export async function history(
       owner,
     };
   });
-  // `--from` and `--to` could hide grants and releases that decide the result.
-  const { from: _from, to: _to, ...unbounded } = flags;
-  const trail: Trail = {
-    events: eventsOf(read, unbounded),
-    eventsFrom: (from) => eventsOf(read, { ...unbounded, from }),
-    latestTime: latestTime(),
-    holdersNow: holdersNow ?? 'unknown',
-  };
+  const trail: Trail = { ...trailOf(read), latestTime: latestTime(), holdersNow: holdersNow ?? 'unknown' };
   showHolders(await holdersAt(trail, at), at, name, flags);
 }
 
@@ -82,20 +81,42 @@ export async function who(
   flags: HistoryFlags,
   events?: AsyncIterable<ShownEvent>,
 ): Promise<void> {
-  const read: ReadPage = (query) => readJson(serversOf(flags), `/v1/audit?${query}`, TIMEOUT_MS);
-  await show(events ?? eventsOf(read, flags, principal), flags);
+  const read: ReadPage = (query) =>
+    withinRateLimit(() => readJson(serversOf(flags), `/v1/audit?${query}`, TIMEOUT_MS));
+  await show(events ?? eventsOf(read, { ...flags, principal }), flags);
 }
 
-/** Yields the events newest first, fetching one page at a time. */
-async function* eventsOf(read: ReadPage, flags: HistoryFlags, principal?: string): AsyncIterable<ShownEvent> {
-  const { from, to } = flags;
-  let cursor: string | undefined;
+/** Ignores `--from` and `--to`, which could hide grants and releases that decide the result. */
+function trailOf(read: ReadPage): Pick<Trail, 'events' | 'eventsFrom' | 'eventsUpTo'> {
+  /** The cursor of the page that each event came in. */
+  const cursors = new WeakMap<ShownEvent, string | undefined>();
+  async function* eventsUpTo(to: string | undefined): AsyncIterable<ShownEvent> {
+    let cursor: string | undefined;
+    do {
+      const page: Page = await read(queryOf({ to, limit: to === undefined ? PAGE : 1, cursor }));
+      for (const event of page.events) cursors.set(event, cursor);
+      yield* page.events;
+      if (page.events.length > 0) to = undefined;
+      cursor = page.nextCursor;
+    } while (cursor !== undefined);
+  }
+  return {
+    events: eventsUpTo(undefined),
+    eventsUpTo,
+    eventsFrom: (from, last) => eventsOf(read, { from, cursor: cursors.get(last) }),
+  };
+}
+
+/** Yields up to `limit` events, newest first, fetching one page at a time. */
+async function* eventsOf(read: ReadPage, selection: Selection): AsyncIterable<ShownEvent> {
+  const { principal, from, to } = selection;
+  let { cursor, limit: missing = Infinity } = selection;
   do {
-    const query = queryOf({ principal, from, to, limit: PAGE, cursor });
-    const page: Page = await read(query);
+    const page: Page = await read(queryOf({ principal, from, to, limit: Math.min(PAGE, missing), cursor }));
     yield* page.events;
+    missing -= page.events.length;
     cursor = page.nextCursor;
-  } while (cursor !== undefined);
+  } while (cursor !== undefined && missing > 0);
 }
 
 /** Prints the most recent events. The newest comes last, next to the prompt. */

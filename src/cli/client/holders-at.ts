@@ -8,6 +8,9 @@
  *
  * All three rely on the times of the two events around the given time. If a clock has stepped so that either is out of
  * order with the lock's other events, the time has no certain position in the trail, and no holder is known.
+ *
+ * If many events have followed that time, the search begins shortly after it instead of at the present. Only a
+ * semaphore or shared lock can need everything since then, because no event lists all its holders.
  */
 
 export interface Claim {
@@ -37,8 +40,13 @@ export interface ShownEvent extends Claim {
 export interface Trail {
   /** The events of one lock and the gaps of its slot, newest first. */
   readonly events: AsyncIterable<ShownEvent>;
-  /** Returns the events again, but only those whose time is `from` or later. */
-  eventsFrom(from: string): AsyncIterable<ShownEvent>;
+  /** Returns the events again, but only those whose time is `from` or later. Those that follow `last` may be missing. */
+  eventsFrom(from: string, last: ShownEvent): AsyncIterable<ShownEvent>;
+  /**
+   * Returns the events again, beginning with the last one whose time is not after `to`. From there on it leaves none
+   * out, whatever their times. Without this function, every search begins at the present.
+   */
+  readonly eventsUpTo?: (to: string | undefined) => AsyncIterable<ShownEvent>;
   /** The present, with a margin for skew. A later time comes from a wrong clock. */
   readonly latestTime: string;
   /** The last event of the slot that has been removed, if that is known. */
@@ -77,15 +85,44 @@ export interface HoldersAt {
 
 const ENDS: ReadonlySet<string> = new Set(['released', 'expired', 'forced']);
 
+/** Reading this many events costs about as much as another query. */
+const NEAR_EVENTS = 1_000;
+/** A search near the given time first begins this long after it, and then `WINDOW_GROWTH` times later each time. */
+const FIRST_WINDOW_MS = 16;
+const WINDOW_GROWTH = 8;
+
 /** @param at a time in the ISO format of the events */
-export async function holdersAt(trail: Trail, at: string): Promise<HoldersAt> {
-  const search = new Search(trail, at);
-  for await (const event of trail.events) if (search.add(event)) break;
+export async function holdersAt(trail: Trail, at: string, nearEvents = NEAR_EVENTS): Promise<HoldersAt> {
+  const search = await findAround(trail, at, nearEvents);
   const ambiguity = await findWrongTime(trail, search);
   if (ambiguity !== undefined) return { holders: [], complete: false, gaps: search.gaps, ambiguity };
   const complete = search.isComplete || (search.canLookBack && ((await trail.hasBeginning?.()) ?? false));
   const holders = [...search.holders].sort(([a], [b]) => b - a).map(([, holder]) => holder);
   return { holders, complete, gaps: search.gaps };
+}
+
+async function findAround(trail: Trail, at: string, nearEvents: number): Promise<Search> {
+  const { eventsUpTo } = trail;
+  const recent = new Search(trail, at);
+  const isFar = (): boolean => eventsUpTo !== undefined && recent.laterEvents >= nearEvents;
+  if ((await recent.read(trail.events, isFar)) === 'ended' || eventsUpTo === undefined) return recent;
+  // The events that a window leaves out could hide changes of the present holders.
+  const { holdersNow: _now, ...past } = trail;
+  for (
+    let ms = FIRST_WINDOW_MS;
+    Date.parse(at) + ms < Date.parse(recent.earliestAfter);
+    ms *= WINDOW_GROWTH
+  ) {
+    const near = new Search(past, at);
+    const events = eventsUpTo(new Date(Date.parse(at) + ms).toISOString());
+    await near.read(events, () => near.after === undefined || near.earlierEvents >= nearEvents);
+    if (near.after === undefined) continue;
+    if (near.earlierEvents >= nearEvents || !near.isComplete) break;
+    if ([...near.holders.values()].every(({ ended }) => ended !== undefined)) return near;
+  }
+  const whole = new Search(trail, at);
+  await whole.read(eventsUpTo(undefined));
+  return whole;
 }
 
 /** Describes why the time of an event next to `at` can't be trusted, if there is a reason. */
@@ -107,7 +144,7 @@ async function findWrongTime(
       before,
       `but later ones have left with their day; if S3 has it, run holdfast audit restore ${removed.day}`,
     );
-  for await (const { number, time } of trail.eventsFrom(before.time))
+  for await (const { number, time } of trail.eventsFrom(before.time, before))
     if (number < before.number && time > before.time && time <= latestTime)
       return stepped(before, `but an earlier one has ${time}`);
   return undefined;
@@ -122,6 +159,9 @@ class Search {
   after: ShownEvent | undefined;
   /** The earliest time among the events from `after` on, and the present. */
   earliestAfter: string;
+  /** How many events have been added up to `after`, and from `before` on. */
+  laterEvents = 0;
+  earlierEvents = 0;
   private readonly trail: Trail;
   private readonly at: string;
   /** Claims that existed after `at`, and for which no grant after `at` has been seen. */
@@ -144,12 +184,25 @@ class Search {
       this.later.set(claim.fencingToken!, { claim, granted: undefined, ended: undefined });
   }
 
+  /** Adds events until older ones cannot change the result, or `givesUp` after one of them. */
+  async read(
+    events: AsyncIterable<ShownEvent>,
+    givesUp = (): boolean => false,
+  ): Promise<'ended' | 'gave up'> {
+    for await (const event of events) {
+      if (this.add(event)) break;
+      if (givesUp()) return 'gave up';
+    }
+    return 'ended';
+  }
+
   /** Adds the next older event. Returns true if events older than this one cannot change the result. */
-  add(event: ShownEvent): boolean {
+  private add(event: ShownEvent): boolean {
     const isGap = event.event === 'gap';
     if (isGap && event.why !== 'before') this.gaps.push(event);
     if (!this.hasPassed && event.time > this.at) {
       this.after = event;
+      this.laterEvents++;
       if (event.time < this.earliestAfter) this.earliestAfter = event.time;
       // A gap has the time of its end. It began at some time after the previous event.
       this.isUnbroken = !isGap;
@@ -158,6 +211,7 @@ class Search {
       return false;
     }
     if (!this.hasPassed) this.pass(event);
+    this.earlierEvents++;
     if (isGap || event.time < (this.trail.completeSince ?? '')) this.isUnbroken = false;
     if (event.fencingToken !== undefined) this.addEarlier(event, event.fencingToken);
     const isExclusive = event.fencingToken !== undefined && event.mode === undefined;

@@ -1,6 +1,7 @@
 /** Lists locks for `ls` and `force-release`. Unlike the client library, it also finds the owners of their sessions. */
 import { HoldfastError, type LockState } from '../../client/index.ts';
 import { queryOf, readJson } from '../../client/transport/reading.ts';
+import { withinRateLimit } from './rate-limit.ts';
 import { noticeLine, serversOf, type ServiceFlags } from './service.ts';
 
 const PAGE = 1_000;
@@ -26,7 +27,7 @@ export interface PageFlags extends ServiceFlags {
 export async function* lockPages(
   flags: PageFlags,
   timeoutMs: number,
-  attempt: <T>(read: () => Promise<T>, isFirst: boolean) => Promise<T> = (read) => read(),
+  attempt: <T>(read: () => Promise<T>, isFirst: boolean) => Promise<T> = withinRateLimit,
 ): AsyncGenerator<readonly ListedLock[]> {
   const { prefix, owner } = flags;
   let servers = serversOf(flags);

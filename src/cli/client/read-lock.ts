@@ -2,6 +2,7 @@
 import { badRequest } from '../../client/errors.ts';
 import { changedPathMessage, lockPath } from '../../client/transport/lock-path.ts';
 import { readJson } from '../../client/transport/reading.ts';
+import { withinRateLimit } from './rate-limit.ts';
 import { serversOf, type ServiceFlags } from './service.ts';
 
 const TIMEOUT_MS = 10_000;
@@ -12,7 +13,9 @@ const TIMEOUT_MS = 10_000;
  */
 export async function readLock<T>(name: string, rest: string, flags: ServiceFlags): Promise<T> {
   const servers = serversOf(flags);
-  const json = await readJson<T & { name?: string }>(servers, lockPath(name) + rest, TIMEOUT_MS);
+  const json = await withinRateLimit(() =>
+    readJson<T & { name?: string }>(servers, lockPath(name) + rest, TIMEOUT_MS),
+  );
   if (json.name === name) return json;
   throw badRequest(changedPathMessage(servers.map(({ url }) => url).join(' or '), name));
 }

@@ -179,7 +179,7 @@ function Queue({ lock, ageMs }: { readonly lock: LockState; readonly ageMs: numb
 function History({ name, version }: { readonly name: string; readonly version: string }) {
   const history = useLive(
     lockPath(name),
-    () => readLock<{ events: readonly LockEvent[] }>(name, '/history?limit=50'),
+    () => readLock<{ events: readonly LockEvent[]; nextCursor?: string }>(name, '/history?limit=50'),
     HISTORY_EVERY_MS,
   );
   const hasNoLog = history.rejection?.status === 404;
@@ -190,7 +190,15 @@ function History({ name, version }: { readonly name: string; readonly version: s
     return <Empty>There is no history: this process keeps no audit log (start it with --audit).</Empty>;
   return (
     <Loaded live={history} what="the history">
-      {({ events }) => <Events events={events} />}
+      {({ events, nextCursor }) =>
+        events.length === 0 && nextCursor !== undefined ? (
+          <Empty>
+            The log has no recent events for this lock. To search all of it, run holdfast audit history.
+          </Empty>
+        ) : (
+          <Events events={events} />
+        )
+      }
     </Loaded>
   );
 }

@@ -205,3 +205,39 @@ describe.concurrent('a process with an audit log', () => {
     expect(lines.filter((line) => line.includes('No space left'))).toHaveLength(1);
   });
 });
+
+it('runs the commands that read many pages under a rate limit', async () => {
+  const own = await temporaryFolder();
+  let server = await startHoldfast({ folder: own.path, args: ARGS });
+  try {
+    const http = new HttpClient(server.url);
+    const batch = (ops: object[]): Promise<unknown> => http.call('POST', '/v1/batch', { body: { ops } });
+    const { lockToken, fencingToken } = (await http.acquire('hot', { ttlMs: 600_000 })).body;
+    const [granted] = (await http.call('GET', '/v1/locks/hot/history')).body.events;
+    await until(() => Date.now() > Date.parse(granted.time) + 1);
+    await http.release('hot', lockToken);
+    await until(() => Date.now() > Date.parse(granted.time) + 1_000);
+    for (let i = 0; i < 4; i++) {
+      const claims = Array.from({ length: 250 }, () => ({ name: 'hot', lockToken: crypto.randomUUID() }));
+      await batch(claims.flatMap((claim) => ['acquire', 'release'].map((op) => ({ op, ...claim }))));
+      await batch(
+        Array.from({ length: 1_000 }, (_, n) => ({ op: 'acquire', name: `${i}-${n}`, ttlMs: 600_000 })),
+      );
+    }
+    await server.stop();
+    server = await startHoldfast({ folder: own.path, args: [...ARGS, '--rate-limit', '3'] });
+    const run = async (...args: string[]): Promise<any> => {
+      const { code, stdout, stderr } = await holdfast([...args, '--json', '--url', server.url], own.path);
+      expect([code, stderr]).toEqual([0, '']);
+      return JSON.parse(stdout);
+    };
+    expect(await run('audit', 'history', 'hot', '--at', granted.time)).toMatchObject({
+      holders: [{ granted: { fencingToken }, ended: { event: 'released' } }],
+    });
+    expect((await run('ls')).locks).toHaveLength(4_000);
+    expect((await run('audit', 'verify', '--audit', 'audit')).problems).toEqual([]);
+  } finally {
+    await server.stop();
+    await own.remove();
+  }
+});

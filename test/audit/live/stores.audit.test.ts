@@ -530,6 +530,19 @@ describe.skipIf(postgresMissing)('the archive', () => {
     });
   });
 
+  it('finds the holder at a time that thousands of events have followed', async () => {
+    const timeAt = (number: number): string => new Date(Date.parse(timeOf(2)) + number * 1_000).toISOString();
+    const events = Array.from({ length: 3_000 }, (_, i) =>
+      eventAt(2, i + 1, { time: timeAt(i + 1), ...(i % 2 === 1 && { event: 'released', fencingToken: i }) }),
+    );
+    await database.insert(events);
+    const args = ['audit', 'history', 'a', '--at', timeAt(101), '--json', '--postgres', url];
+    expect(JSON.parse((await holdfast(args, folder.path)).stdout)).toMatchObject({
+      holders: [{ granted: { number: 101 }, ended: { number: 102 } }],
+      complete: true,
+    });
+  });
+
   it('says when it cannot tell who held a lock', async () => {
     const previous = 'x'.repeat(22);
     await database.insert([

@@ -13,6 +13,8 @@ export interface Range {
   /** Inclusive bounds, in the time format of events. */
   readonly from: string | undefined;
   readonly to: string | undefined;
+  /** The highest number of an event, for a lock in one location. */
+  readonly lastNumber?: number | undefined;
 }
 
 /** Where a cluster keeps a lock. The slot never changes, but each cluster has its own. */
@@ -36,10 +38,10 @@ const OF_NAMESPACE = 'namespace IS NOT DISTINCT FROM $1';
 /** Gaps and moves concern every lock of their slot. */
 const OF_LOCK = `
   SELECT event, number, place FROM ${EVENTS}
-    WHERE lock = $4 AND slot = $5 AND cluster = $6 AND ${OF_NAMESPACE} AND ${IN_RANGE}
+    WHERE lock = $4 AND slot = $5 AND cluster = $6 AND number <= $7 AND ${OF_NAMESPACE} AND ${IN_RANGE}
   UNION ALL
   SELECT event, number, place FROM ${EVENTS}
-    WHERE lock = '' AND slot = $5 AND cluster = $6 AND kind IN ('gap', 'moved') AND ${IN_RANGE}
+    WHERE lock = '' AND slot = $5 AND cluster = $6 AND number <= $7 AND kind IN ('gap', 'moved') AND ${IN_RANGE}
   ORDER BY number DESC, place DESC`;
 
 /** Merges the clusters by time. Clocks differ, so an event counts as no earlier than its predecessors. */
@@ -56,16 +58,30 @@ const OF_PRINCIPAL = `
     WHERE forced_by = $4 AND principal IS DISTINCT FROM $4 AND ${IN_SCOPE}
   ORDER BY time DESC, number DESC, place DESC`;
 
-/**
- * Steps from cluster to cluster in the index, where GROUP BY would read every event. An event from the future doesn't
- * show that its cluster still runs.
- */
-const SPANS = `
-  WITH RECURSIVE clusters (id) AS (
+/** Steps from cluster to cluster in the index, where GROUP BY would read every event. The last row is null. */
+const CLUSTERS = `
+  clusters (id) AS (
     SELECT min(cluster) FROM ${EVENTS}
     UNION ALL
     SELECT (SELECT min(cluster) FROM ${EVENTS} WHERE cluster > id) FROM clusters WHERE id IS NOT NULL
+  )`;
+
+/** Steps through the name's slots in the same way, and reads only its last event in each slot and cluster. */
+const LOCATIONS = `
+  WITH RECURSIVE ${CLUSTERS}, slots (id) AS (
+    SELECT min(slot) FROM ${EVENTS} WHERE lock = $2
+    UNION ALL
+    SELECT (SELECT min(slot) FROM ${EVENTS} WHERE lock = $2 AND slot > id) FROM slots WHERE id IS NOT NULL
   )
+  SELECT slots.id AS slot, clusters.id AS cluster FROM slots, clusters, LATERAL (
+    SELECT time FROM ${EVENTS} WHERE lock = $2 AND slot = slots.id AND cluster = clusters.id AND ${OF_NAMESPACE}
+    ORDER BY number DESC, place DESC LIMIT 1) AS last
+  WHERE $3::text IS NULL OR clusters.id = $3
+  ORDER BY last.time DESC, clusters.id`;
+
+/** An event from the future doesn't show that its cluster still runs. */
+const SPANS = `
+  WITH RECURSIVE ${CLUSTERS}
   SELECT id, first, coalesce(last, first) AS last FROM clusters,
     LATERAL (SELECT min(time) AS first FROM ${EVENTS} WHERE cluster = id) AS earliest,
     LATERAL (SELECT max(time) AS last FROM ${EVENTS} WHERE cluster = id AND time <= now() + ${SLACK}) AS latest
@@ -79,9 +95,11 @@ export async function* eventsOfLock(
   known?: readonly Location[],
 ): AsyncGenerator<string> {
   const locations = known ?? (await locate(database, lock, range));
+  const { lastNumber = Number.MAX_SAFE_INTEGER } = range;
   const slots = locations.map(({ slot }) => slot);
   const clusters = locations.map(({ cluster }) => cluster);
-  if (locations.length === 1) yield* read(database, OF_LOCK, range, [lock, slots[0], clusters[0]]);
+  if (locations.length === 1)
+    yield* read(database, OF_LOCK, range, [lock, slots[0], clusters[0], lastNumber]);
   else if (locations.length > 1) yield* read(database, OF_LOCK_IN_CLUSTERS, range, [lock, slots, clusters]);
 }
 
@@ -182,20 +200,17 @@ async function tablesOf(database: Database): Promise<Set<string>> {
   return new Set((await allRows<{ name: string }>(database, query, [])).map(({ name }) => name));
 }
 
-/** Whether the very first event of the lock's slot is stored, on `day` or later. This scans all events. */
+/** Whether the very first event of the lock's slot is stored, on `day` or later. */
 export async function beginsSince(database: Database, location: Location, day: string): Promise<boolean> {
   const query = `SELECT event FROM ${EVENTS} WHERE slot = $1 AND cluster = $2 AND time >= $3::timestamptz
-    ORDER BY number, place LIMIT 1`;
+    ORDER BY time, number, place LIMIT 1`;
   const rows = await allRows<{ event: string }>(database, query, [location.slot, location.cluster, day]);
   return rows.length === 1 && (JSON.parse(rows[0].event) as AuditEvent).previous === undefined;
 }
 
 /** Finds the clusters that have events of the lock at any time, the most recent one first. */
 export function locate(database: Database, lock: string, { namespace, cluster }: Range): Promise<Location[]> {
-  const query = `SELECT slot, cluster FROM ${EVENTS}
-    WHERE lock = $2 AND ${OF_NAMESPACE} AND ($3::text IS NULL OR cluster = $3)
-    GROUP BY slot, cluster ORDER BY max(time) DESC, cluster`;
-  return allRows<Location>(database, query, [namespace, lock, cluster]);
+  return allRows<Location>(database, LOCATIONS, [namespace, lock, cluster]);
 }
 
 async function allRows<Row extends object>(
