@@ -19,6 +19,8 @@
  * collected. The covers show whether all pages together have a gap, or whether two pages
  * include the same slot.
  *
+ * The page for a `sessions` query has a filter (session-filter.ts) in place of entries, and the top bit of `next`.
+ *
  * The request is a list query (queries.ts), whose `queriedShard` is the index of the shard in the shards file.
  */
 import { Buffer } from 'node:buffer';
@@ -31,6 +33,7 @@ import {
   STATE_HEAD_BYTES,
   writeStateHead,
 } from './response.ts';
+import { SESSION_FILTER_BYTES } from './session-filter.ts';
 
 const PAGE_HEAD_BYTES = 8;
 const ENTRY_HEAD_BYTES = 4;
@@ -81,6 +84,29 @@ export function addListedSession(page: GrowingBytes, id: Uint8Array, principal: 
     page.bytes[page.length] = string.length;
     page.length = copyBytes(string, 0, string.length, page.bytes, page.length + 1);
   }
+}
+
+export function addSessionFilter(page: GrowingBytes, filter: Uint8Array): void {
+  page.ensure(filter.length);
+  page.length = copyBytes(filter, 0, filter.length, page.bytes, page.length);
+}
+
+/**
+ * Adds the sessions of the page at `at` to `filter`, and returns the offset of its cover. Returns undefined for the
+ * empty page of a version that doesn't know the query.
+ */
+export function readSessionFilter(
+  source: ByteSource,
+  at: number,
+  end: number,
+  filter: Uint8Array,
+): number | undefined {
+  const page = new ListPage();
+  const filterAt = readListPage(source, at, end, page);
+  if (!page.hasSessions) return undefined;
+  const coverAt = need(filterAt, SESSION_FILTER_BYTES, end);
+  for (let i = 0; i < SESSION_FILTER_BYTES; i++) filter[i] |= source.bytes[filterAt + i];
+  return coverAt;
 }
 
 /**

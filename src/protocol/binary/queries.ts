@@ -4,16 +4,19 @@
  *
  *   type      token                             other fields                               response
  *   list      none, or 0:u24 `withSessions`     key, owner, metadata, argument and ttlMs   page.ts
+ *   list      0:u40, with a `sessionFilter`      the same; the filter ends the metadata     page.ts
+ *   sessions  0:u48                             owner                                      page.ts
  *   activity  log2(historyMs):u8, or 0                                                     activity.ts
  *   relay     0:u16                             metadata: the call                         activity.ts
  *   top       order:u8 isHistory:u8 limit:u16   key: the prefix                            top.ts
  *
  * A version that doesn't know a query takes it for a listing with a limit of 0, and returns an empty page. It closes
  * the link if a relayed call is longer than the metadata of a lock. Version 0.2.0 ignores `historyMs`, and
- * versions up to 0.9.0 ignore `withSessions`.
+ * versions up to 0.9.0 ignore `withSessions`. With a `sessionFilter`, version 0.10.0 ignores it too.
  */
 import { Buffer } from 'node:buffer';
 import { Kind, Op } from '../../platform/op.ts';
+import { SESSION_FILTER_BYTES } from './session-filter.ts';
 import { TOP_ORDERS, type TopQuery } from './top.ts';
 
 export interface ListCursor {
@@ -33,6 +36,14 @@ export interface ListQuery {
   readonly limit: number;
   /** The page names each holder's session, and `owner` excludes no holder that has one. */
   readonly withSessions?: true | undefined;
+  /** Only `withSessions`: `owner` does exclude the holders whose sessions are not in this filter. */
+  readonly sessionFilter?: Uint8Array | undefined;
+}
+
+/** The sessions of an owner, as a filter. */
+export interface SessionsQuery {
+  readonly type: 'sessions';
+  readonly owner: Uint8Array;
 }
 
 /** The busiest of the locks whose keys begin with `prefix`. */
@@ -42,7 +53,7 @@ export interface BusiestQuery extends TopQuery {
 }
 
 /** A worker scans its slots for these. */
-export type ScanQuery = ListQuery | BusiestQuery;
+export type ScanQuery = ListQuery | SessionsQuery | BusiestQuery;
 
 /** The front of the other process responds to the last two. */
 export type Query =
@@ -52,8 +63,14 @@ export type Query =
   // A gateway's call to an owner, as JSON.
   | { readonly type: 'relay'; readonly call: string };
 
-const TYPES_BY_TOKEN_LENGTH: Partial<Record<number, Query['type']>> = { 1: 'activity', 2: 'relay', 4: 'top' };
+const TYPES_BY_TOKEN_LENGTH: Partial<Record<number, Query['type']>> = {
+  1: 'activity',
+  2: 'relay',
+  4: 'top',
+  6: 'sessions',
+};
 const WITH_SESSIONS: Uint8Array = new Uint8Array(3);
+const WITH_FILTER: Uint8Array = new Uint8Array(5);
 const NONE: Uint8Array = new Uint8Array(0);
 
 export function queryTypeOf(op: Op): Query['type'] {
@@ -70,16 +87,21 @@ export function readQuery(op: Op): Query {
   switch (type) {
     case 'list': {
       const owner = string(op.ownerAt, op.ownerLength);
-      const withSessions = token.length === WITH_SESSIONS.length || undefined;
+      const hasFilter = token.length === WITH_FILTER.length && metadata.length >= SESSION_FILTER_BYTES;
+      const withSessions = hasFilter || token.length === WITH_SESSIONS.length || undefined;
+      const keyLength = metadata.length - (hasFilter ? SESSION_FILTER_BYTES : 0);
       return {
         type,
         prefix,
         owner,
-        cursor: { slot: op.argument, key: metadata },
+        cursor: { slot: op.argument, key: metadata.subarray(0, keyLength) },
         limit: op.ttlMs,
         withSessions,
+        sessionFilter: hasFilter ? metadata.subarray(keyLength) : undefined,
       };
     }
+    case 'sessions':
+      return { type, owner: string(op.ownerAt, op.ownerLength) };
     case 'activity':
       return { type, historyMs: token[0] === 0 ? 0 : 2 ** token[0] };
     case 'relay':
@@ -102,10 +124,12 @@ export function queryOp(query: Query, op = new Op()): Op {
       op.slot = query.cursor.slot;
       return withStrings(op, {
         key: query.prefix,
-        token: query.withSessions ? WITH_SESSIONS : NONE,
+        token: query.sessionFilter ? WITH_FILTER : query.withSessions ? WITH_SESSIONS : NONE,
         owner: query.owner,
-        metadata: query.cursor.key,
+        metadata: Buffer.concat([query.cursor.key, query.sessionFilter ?? NONE]),
       });
+    case 'sessions':
+      return withStrings(op, { token: new Uint8Array(6), owner: query.owner });
     case 'activity': {
       const exponent = Math.ceil(Math.log2(Math.max(1, query.historyMs)));
       return withStrings(op, { token: Uint8Array.of(Math.min(255, exponent)) });

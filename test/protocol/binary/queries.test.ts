@@ -1,7 +1,13 @@
 import { expect, test } from 'vitest';
+import { LIMITS } from '../../../src/platform/limits.ts';
 import { Op } from '../../../src/platform/op.ts';
 import { readCheckedRequest, writeCheckedRequest } from '../../../src/protocol/binary/checked-request.ts';
 import { type Query, queryOp, readQuery } from '../../../src/protocol/binary/queries.ts';
+import {
+  addSession,
+  mayHaveSession,
+  SESSION_FILTER_BYTES,
+} from '../../../src/protocol/binary/session-filter.ts';
 import { GrowingBytes } from '../../../src/protocol/bytes.ts';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
@@ -34,4 +40,21 @@ test.each<[Query, string]>([
   const op = new Op();
   expect(readCheckedRequest(out.bytes, out.view, 0, out.length, op)).toBe(out.length);
   expect(readQuery(op)).toEqual(query);
+});
+
+test('a filter of sessions crosses a link with the longest cursor, and excludes nearly all other sessions', () => {
+  const sessionFilter = new Uint8Array(SESSION_FILTER_BYTES);
+  const ids = Array.from({ length: 20_200 }, (_, i) => bytes(`session-${i}`));
+  for (const id of ids.slice(0, 200)) addSession(sessionFilter, id, 0, id.length);
+  const key = new Uint8Array(LIMITS.namespaceBytesMax + LIMITS.nameBytesMax + 2).fill(65);
+  const fields = { prefix: bytes('p'), owner: bytes('o'), cursor: { slot: 3, key }, limit: 5 };
+  const query: Query = { type: 'list', ...fields, withSessions: true, sessionFilter };
+  const out = new GrowingBytes();
+  writeCheckedRequest(out, queryOp(query));
+  const op = new Op();
+  expect(readCheckedRequest(out.bytes, out.view, 0, out.length, op)).toBe(out.length);
+  expect(readQuery(op)).toEqual(query);
+  const passed = ids.filter((id) => mayHaveSession(sessionFilter, id, 0, id.length));
+  expect(passed.slice(0, 200)).toEqual(ids.slice(0, 200));
+  expect(passed.length - 200).toBeLessThan(20_000 / 100);
 });

@@ -24,6 +24,7 @@ import {
   beginListPage,
   endListPage,
 } from '../../../protocol/binary/page.ts';
+import { mayHaveSession } from '../../../protocol/binary/session-filter.ts';
 import { addHolderPermits, describeLock, describeClaimEntry } from './describe.ts';
 import { costMsOf } from './state-cost.ts';
 import type { Round } from './round.ts';
@@ -175,8 +176,11 @@ function hasWantedHolder(slot: Slot, row: number, query: Query): boolean {
 }
 
 /** True when the claim in `row` has not ended, and it or its session may have the owner that the query names. */
-function isWanted(slot: Slot, row: number, { owner, withSessions, now }: Query): boolean {
+function isWanted(slot: Slot, row: number, { owner, withSessions, sessionFilter, now }: Query): boolean {
   if (slot.freeAt(row) <= now) return false;
-  if (withSessions && slot.claims.stub(row) !== 0) return true;
-  return owner.length === 0 || slot.hasOwner(row, owner, 0, owner.length);
+  if (owner.length === 0 || slot.hasOwner(row, owner, 0, owner.length)) return true;
+  const stub = withSessions ? slot.claims.stub(row) : 0;
+  if (stub === 0 || sessionFilter === undefined) return stub !== 0;
+  const { arena, bytes } = slot.claims;
+  return mayHaveSession(sessionFilter, bytes, sessionIdAt(arena, stub), sessionIdLength(arena, stub));
 }

@@ -1,7 +1,7 @@
 /** Starts the scan that an op of kind `list` asks for, and sends its response. */
 import { CODES } from '../../../platform/errors.ts';
 import type { Op } from '../../../platform/op.ts';
-import type { ListQuery, ScanQuery } from '../../../protocol/binary/queries.ts';
+import type { ScanQuery } from '../../../protocol/binary/queries.ts';
 import type { WorkerWith } from '../../shard/dependencies.ts';
 import type { ShardWith } from '../../term/shard-with.ts';
 import type { Activity } from '../activity/activity.ts';
@@ -10,6 +10,7 @@ import type { OpIntake } from '../op-intake.ts';
 import { reject } from '../responses/decide.ts';
 import { ListingPage } from '../responses/listing.ts';
 import type { Round } from '../responses/round.ts';
+import { SessionsPage } from '../responses/sessions-page.ts';
 import { respondWithTop } from '../responses/top-response.ts';
 import type { SlotRegistry } from '../slots/slot-registry.ts';
 import type { Scan, Scanner } from './scans.ts';
@@ -34,14 +35,16 @@ export class SlotScanner implements Scanner {
   }
 
   begin(op: Op, query: ScanQuery): Scan {
-    if (query.type === 'list') return this.list(op, query);
     const { activity, clock, slots } = this.host;
+    const { length } = slots.served.owned;
+    if (query.type === 'list') return this.list(op, new ListingPage(op, query, length));
+    if (query.type === 'sessions') return this.list(op, new SessionsPage(op, query, length));
     const armedSlot = (number: number) => slots.restarts.complete(slots.served.owned[number]?.slot);
     const worker = {
       activity,
       clock,
       longestHeld: this.longestHeld,
-      slots: slots.served.owned.length,
+      slots: length,
       armedSlot,
     };
     return respondWithTop(this.rejectionsOf(op), op, query, worker);
@@ -59,11 +62,10 @@ export class SlotScanner implements Scanner {
    * The page may show effects that are not committed yet. Its round trip confirms them, but only if the term is still
    * the one that decided them.
    */
-  private *list(op: Op, query: ListQuery): Scan {
+  private *list(op: Op, page: ListingPage | SessionsPage): Scan {
     const { clock, shards, slots } = this.host;
     const shard = shards[op.queriedShard];
     const { currentTerm: term, intake } = shard;
-    const page = new ListingPage(op, query, slots.served.owned.length);
     const mayBegin = intake.roundForListing(clock.now()) !== undefined;
     const isValid = (): boolean => mayBegin && shard.currentTerm === term;
     while (isValid() && !page.isComplete) {

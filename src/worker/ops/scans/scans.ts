@@ -1,11 +1,11 @@
 /**
  * Runs the requests that scan a worker's slots, in steps between which other ops pass: pages of listings, and
- * queries for the busiest locks.
+ * queries for an owner's sessions or the busiest locks.
  *
  *   queued ──its turn──► running ──step by step──► responded
  *      └── too many are queued, or it has waited for half its timeout ──► `overloaded`
  *
- * Each process that sends scans has a queue for each of the two kinds, and the queues take turns. The sender has
+ * Each process that sends scans has a queue for each type of query, and the queues take turns. The sender has
  * already put its callers in a fair order (api/admission/expensive-reads.ts).
  */
 import type { Clock, Timer } from '../../../platform/clock.ts';
@@ -62,7 +62,7 @@ export class Scans {
     const op = new Op();
     readRecord(recordOf(received), 0, op);
     const query = readQuery(op);
-    if (query.type !== 'list' && query.type !== 'top')
+    if (query.type === 'activity' || query.type === 'relay')
       throw new TypeError(`a query of type ${query.type} is not for a worker`);
     const sender = received.flags & OpFlag.forwarded ? received.connection : 0;
     const key = `${sender} ${query.type}`;

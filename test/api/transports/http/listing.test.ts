@@ -1,5 +1,6 @@
-import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { Kind } from '../../../../src/platform/op.ts';
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
+import { Kind, type Op } from '../../../../src/platform/op.ts';
+import { type ListQuery, readQuery } from '../../../../src/protocol/binary/queries.ts';
 import { problem } from '../../../../src/protocol/openapi/schemas.ts';
 import { type Rig, slotsOf, startRig } from '../../rig/rig.ts';
 import { sleep } from '../../rig/turn-clock.ts';
@@ -196,4 +197,45 @@ test('sessionOwners is rejected if a worker ignores it, as older versions do', a
   });
   const response = await fetch(`${rig.url}/v1/locks?sessionOwners=true`);
   expect(await response.json()).toMatchObject({ status: 409, code: 'mixed_versions' });
+});
+
+describe('a listing by the owner of a session', () => {
+  const QUERY = 'owner=wanted&sessionOwners=true&limit=10';
+
+  /** Of 20 sessions with 10 locks each, one has the wanted owner. Returns its locks. */
+  async function fill(): Promise<string[]> {
+    const post = async (path: string, body: object): Promise<any> =>
+      (
+        await fetch(rig.url + path, { method: 'POST', headers: JSON_TYPE, body: JSON.stringify(body) })
+      ).json();
+    const namesOf = (session: number): string[] => Array.from({ length: 10 }, (_, i) => `s${session}-${i}`);
+    const sessions = Array.from({ length: 20 }, async (_, i) => {
+      const { sessionId } = await post('/v1/sessions', { owner: i === 7 ? 'wanted' : `other-${i}` });
+      await post('/v1/batch', { ops: namesOf(i).map((name) => ({ op: 'acquire', name, sessionId })) });
+    });
+    await Promise.all(sessions);
+    return namesOf(7);
+  }
+
+  test("is not filled up by other sessions' locks", async () => {
+    const wanted = await fill();
+    const { locks } = await list(`?${QUERY}`);
+    expect(locks.map(({ name }) => name).sort()).toEqual(wanted);
+  });
+
+  test.each([
+    ['knows no search for sessions', (op: Op) => readQuery(op).type === 'sessions'],
+    [
+      'gets slots after the search, and knows no filter',
+      (op: Op) => (readQuery(op) as ListQuery).sessionFilter,
+    ],
+  ])('is complete if a worker of version 0.10.0 %s', async (_, isUnknown) => {
+    const wanted = await fill();
+    const submitTo = rig.routing.submitTo.bind(rig.routing);
+    vi.spyOn(rig.routing, 'submitTo').mockImplementation((worker, op) => {
+      if (op.kind === Kind.list && worker === 1 && isUnknown(op)) op.tokenLength = 0;
+      return submitTo(worker, op);
+    });
+    expect((await listAll(QUERY)).names.sort()).toEqual(wanted);
+  });
 });

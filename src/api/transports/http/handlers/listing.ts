@@ -15,7 +15,8 @@
  *     ▲ └─ a slot without an owner, a term that ended ─► waiting ─ no time left ─► rejected
  *     └──────── after LIMITS.resumeMs, doubled each time ──┘
  *
- * With `sessionOwners`, the owners of the page's sessions are read last. Only then can `owner` exclude their locks.
+ * With `sessionOwners`, the owners of the page's sessions are read last. With `owner` too, a search for that owner's
+ * sessions comes first, so that the terms can leave out nearly all locks of other sessions.
  */
 import type { Timer } from '../../../../platform/clock.ts';
 import type { OwnerShare } from '../../../../cluster/routing/owner-shares.ts';
@@ -38,6 +39,7 @@ import type { Exchange } from '../exchange.ts';
 import type { HttpContext } from './ops.ts';
 import { ListScope, type Position } from './list-scope.ts';
 import { type ListedHolder, SessionOwners } from './session-owners.ts';
+import { SessionSearch } from './session-search.ts';
 import { readQuery } from '../request-target.ts';
 
 /** After this many steps, a listing returns a shorter page. Each step takes a round trip to the shards. */
@@ -81,7 +83,7 @@ export function submitListing(context: HttpContext, exchange: Exchange): void {
   if (query === undefined) return exchange.malformed();
   const scope = ListScope.of(exchange.identity, query.prefix);
   if (scope === undefined) return exchange.forbidden(exchange.identity.rejectTo('read'));
-  new Listing(context, exchange, query, scope).ask();
+  new Listing(context, exchange, query, scope).start();
 }
 
 function readListQuery(exchange: Exchange, slots: number): Query | undefined {
@@ -159,6 +161,8 @@ class Listing implements Connection {
   private left = 0;
   private delayMs: number = LIMITS.resumeMs;
   private timer: Timer | undefined;
+  private search: SessionSearch | undefined;
+  private sessionFilter: Uint8Array | undefined;
 
   constructor(context: HttpContext, exchange: Exchange, query: Query, scope: ListScope) {
     this.context = context;
@@ -172,8 +176,21 @@ class Listing implements Connection {
     exchange.onAbort = () => this.leave();
   }
 
+  start(): void {
+    const { owner, withSessions } = this.query;
+    if (!withSessions || owner.length === 0) return this.ask();
+    this.search = new SessionSearch(this.context, this.receivedAt, this);
+    this.search.ask(owner);
+  }
+
+  begin(sessionFilter: Uint8Array | undefined): void {
+    this.search = undefined;
+    this.sessionFilter = sessionFilter;
+    this.exchange.guard(() => this.ask());
+  }
+
   /** Requests a page from the owners of the next slots. */
-  ask(): void {
+  private ask(): void {
     const { routing, connections } = this.context;
     const all = routing.shares(this.from.slot).sort((a, b) => a.first - b.first);
     const shares = all.slice(0, this.terms);
@@ -205,6 +222,7 @@ class Listing implements Connection {
       cursor: this.from,
       limit: this.termLimit,
       withSessions,
+      sessionFilter: this.sessionFilter,
     });
     op.connection = this.number;
     op.receivedAt = this.receivedAt;
@@ -365,6 +383,11 @@ class Listing implements Connection {
   }
 
   private rejectAsMixed(): void {
+    if (this.sessionFilter !== undefined) {
+      // A slot has just moved to version 0.10.0, which knows sessions but no filter.
+      this.sessionFilter = undefined;
+      return this.later('shard_unavailable');
+    }
     this.leave();
     this.exchange.fault('mixed_versions', NO_SESSIONS);
   }
@@ -381,6 +404,8 @@ class Listing implements Connection {
 
   private leave(): void {
     this.timer?.cancel();
+    this.search?.leave();
+    this.search = undefined;
     this.context.connections.remove(this.number);
     this.context.connections.open -= this.left;
     this.left = 0;
