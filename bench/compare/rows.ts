@@ -105,6 +105,13 @@ export const ROWS: Readonly<Record<string, Row>> = {
     rate: UNREACHABLE_RATE,
     figures: [noisy(CPU), noisy(COMPLETED)],
   },
+  embedded: {
+    about: '16 callers on the default embedded shards',
+    setup: { store: 'embedded' },
+    load: { workload: 'acquire-release', opsPerFrame: 1, sockets: 1, inFlight: 16 },
+    rate: UNREACHABLE_RATE,
+    figures: [noisy(CPU), noisy(COMPLETED)],
+  },
   'slow-shard': {
     about: "a moderate load, while etcd's responses begin to take 100 ms",
     setup: { distanceMs: 1 },

@@ -55,6 +55,7 @@ export const PARTS = {
     args: 'patterns --only semaphore --libraries holdfast --runs 3 --seconds 10',
     keep: contended,
   },
+  'default-server': { args: 'patterns --only default-1,default-16,default-500 --runs 3', keep: paired },
   curve: { args: 'overload owners --factors 0.25,0.5,1,2,3 --seconds 5 --warmup 6 --runs 3', keep: floods },
   'region-loss': { args: 'regions --only other-lost,home-lost --at-once 1', keep: distances },
 };
@@ -177,6 +178,17 @@ function contended(results: Results & { options: Record<'items' | 'runs', number
   const idle = rows.find(({ perSecond }) => perSecond === 0);
   if (idle) throw new Error(`${idle.name}: ${idle.library} completed no turn`);
   return { runs: options.runs, items: options.items, rows, growth };
+}
+
+function paired({
+  options,
+  pairs = [],
+  failures,
+}: Results & { options: { runs: number }; failures: string[] }) {
+  if (failures.length > 0) throw new Error(failures.join('; '));
+  const bad = pairs.find(({ holdfast }) => holdfast.failed + holdfast.lost > 0);
+  if (bad) throw new Error(`${bad.name}: calls have failed`);
+  return { runs: options.runs, pairs };
 }
 
 function resultPath(name: PartName): string {

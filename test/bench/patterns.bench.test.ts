@@ -18,7 +18,10 @@ test.skipIf(etcdMissing || redisMissing)('every row has figures for the docs', a
   const args = 'patterns --seconds 0.1 --warmup 0 --items 20 --processes 1 --json out.json'.split(' ');
   const options = { cwd: folder.path, env: { ...process.env, HOLDFAST_TEST_PATIENT: 'true' } };
   await promisify(execFile)(process.execPath, [join(ROOT, 'build/bench/run.js'), ...args], options);
-  const kept = PARTS.patterns.keep(JSON.parse(await readFile(join(folder.path, 'out.json'), 'utf8')));
+  const results = JSON.parse(await readFile(join(folder.path, 'out.json'), 'utf8'));
+  const kept = PARTS.patterns.keep(results);
+  const { pairs } = PARTS['default-server'].keep(results);
+  expect(pairs.map(({ ratio, etcd }) => ratio > 0 && etcd!.perSecond > 0)).toEqual([true, true, true]);
   expect([kept.rows.length, kept.growth.length, objectivesOf(kept).length]).toEqual([29, 6, 6]);
   for (const row of kept.rows) {
     expect(row).toMatchObject({ failed: 0, lost: 0 });

@@ -46,9 +46,9 @@ export function fairnessOf(turns: readonly number[]): number {
 /** The callers may still be waiting when it returns, so the process must exit. */
 export async function measureLoop(task: LoopTask): Promise<LoopRow> {
   const { name, library, urls } = task;
-  const { callers, holdMs = 0, items = 1, prepare }: Pattern = PATTERNS[name];
+  const { callers, holdMs = 0, items = 1, isOnDefaultServer, prepare }: Pattern = PATTERNS[name];
   const clients = Array.from(
-    { length: CLIENTS },
+    { length: isOnDefaultServer ? 1 : CLIENTS },
     (_, i) => LIBRARIES[library].connect(urls[i % urls.length], callers) as Client,
   );
   const turns = Array.from({ length: callers }, () => 0);
@@ -78,7 +78,7 @@ export async function measureLoop(task: LoopTask): Promise<LoopRow> {
 
   const prefix = `${name}-${process.pid}`;
   for (const index of turns.keys())
-    void repeat(await prepare({ index, prefix, client: clients[index % CLIENTS], clients }), index);
+    void repeat(await prepare({ index, prefix, client: clients[index % clients.length], clients }), index);
   await pause(task.warmup * 1_000);
   turns.fill(0);
   latencies.length = 0;

@@ -12,18 +12,19 @@ import type { Cluster } from '../../../harness/servers/cluster.ts';
 import { startDurableRedis } from '../../../harness/servers/redis.ts';
 import { serverRuntime } from '../../../harness/servers/runtime.ts';
 import { recordsText, recordText } from '../../../loadtest/report/report.ts';
-import { mediansOf, sum } from '../../../loadtest/results/statistics.ts';
+import { median, mediansOf, sum } from '../../../loadtest/results/statistics.ts';
 import { interleave } from '../../runner/interleave.ts';
 import { namesAmong, number, runScenario, scenarioCommand } from '../../runner/scenario.ts';
-import { pidsOf, startSystem } from '../../system/system.ts';
+import { pidsOf, type Setup, startSystem } from '../../system/system.ts';
 import type { LoopRow, LoopTask, Servers } from './closed-loop.ts';
 import { type GrowthName, type GrowthRow, GROWTHS, type GrowthTask } from './growth.ts';
 import { LIBRARIES, type LibraryName } from './libraries.ts';
-import { objectivesOf } from './objectives.ts';
-import { type PatternName, PATTERNS } from './patterns.ts';
+import { objectivesOf, type PairRow } from './objectives.ts';
+import { type Pattern, type PatternName, PATTERNS } from './patterns.ts';
 
 interface Options extends Record<'seconds' | 'warmup' | 'items' | 'processes' | 'runs', number> {
   readonly only?: readonly string[];
+  readonly workers?: number;
   readonly libraries: readonly LibraryName[];
 }
 
@@ -31,6 +32,8 @@ const CHILD = fileURLToPath(new URL('./child.js', import.meta.url));
 /** A row is ended if it takes this much longer than it should. */
 const OVERTIME_SECONDS = 120;
 const LOOP_NAMES = Object.keys(PATTERNS) as PatternName[];
+const PAIR_NAMES = LOOP_NAMES.filter((name) => (PATTERNS[name] as Pattern).isOnDefaultServer);
+const PAIRED: readonly LibraryName[] = ['holdfast', 'redis-semaphore'];
 const GROWTH_NAMES = Object.keys(GROWTHS) as GrowthName[];
 const LIBRARY_NAMES = Object.keys(LIBRARIES);
 const ROWS = [
@@ -45,10 +48,11 @@ const command = scenarioCommand('patterns')
   .option('--warmup <s>', 'unmeasured time before it', number, 2)
   .option('--items <n>', 'the smaller size for the CPU time per item', number, 2_000)
   .option('--processes <n>', 'processes of Holdfast', number, 3)
+  .option('--workers <n>', 'workers of the default server (default: its own)', number)
   .option('--runs <n>', 'runs of each pattern on the same servers', number, 1)
   .addHelpText('after', `\nRows:\n${aligned(ROWS)}`)
   .parse();
-const { only, libraries, seconds, warmup, items, processes, runs } = command.opts<Options>();
+const { only, libraries, seconds, warmup, items, processes, workers, runs } = command.opts<Options>();
 if (![items, processes, runs].every((count) => Number.isInteger(count) && count > 0))
   command.error('--items, --processes and --runs must be whole numbers above 0');
 
@@ -57,20 +61,27 @@ const plans = libraries
   .map((library) => ({
     library,
     loops: LOOP_NAMES.filter(
-      (name) => isSelected(name) && LIBRARIES[library].has.includes(PATTERNS[name].needs),
+      (name) =>
+        isSelected(name) &&
+        !PAIR_NAMES.includes(name) &&
+        LIBRARIES[library].has.includes(PATTERNS[name].needs),
     ),
     growths: library === 'holdfast' ? GROWTH_NAMES.filter(isSelected) : [],
   }))
   .filter(({ loops, growths }) => loops.length + growths.length > 0);
-if (plans.length === 0) command.error('none of these libraries has the feature that these rows need');
+const pairNames = PAIRED.every((library) => libraries.includes(library)) ? PAIR_NAMES.filter(isSelected) : [];
+if (plans.length + pairNames.length === 0)
+  command.error(
+    `none of these libraries has the feature that these rows need; the default server's need ${PAIRED.join(' and ')}`,
+  );
 const failures: string[] = [];
 
-async function start(library: LibraryName, cluster: Cluster): Promise<Servers> {
+async function start(library: LibraryName, cluster: Cluster, setup: Setup = { processes }): Promise<Servers> {
   if (library === 'redlock' || library === 'redis-semaphore') {
     const { port, pid } = cluster.stopLater(await startDurableRedis(cluster.folder, 'always'));
     return { urls: [`redis://127.0.0.1:${port}`], serverPids: [pid!], storePids: [] };
   }
-  const system = await startSystem(cluster, { processes: library === 'etcd' ? 0 : processes });
+  const system = await startSystem(cluster, library === 'etcd' ? { processes: 0 } : setup);
   const etcdPids = pidsOf(system, 'etcd');
   if (library === 'etcd') return { urls: system.cluster.endpoints[0], serverPids: etcdPids, storePids: [] };
   const urls = system.targets.map(({ server }) => server.url);
@@ -100,6 +111,35 @@ function summaryOf(rows: readonly LoopRow[]): LoopRow[] {
   return [{ ...mediansOf(rows), failed: total('failed'), lost: total('lost'), unserved: total('unserved') }];
 }
 
+/** All servers run throughout, and take turns. */
+async function measurePairs(cluster: Cluster): Promise<PairRow[]> {
+  const taskOf = async (library: LibraryName, setup: Setup = {}) => ({
+    ...(await start(library, cluster, { ...setup, lanes: workers })),
+    ...{ library, warmup, seconds },
+  });
+  const tasks = [await taskOf('holdfast', { store: 'embedded' }), await taskOf('redis-semaphore')];
+  if (libraries.includes('etcd')) tasks.push(await taskOf('holdfast'), await taskOf('etcd'));
+  for (const task of tasks)
+    if (task.library === 'holdfast' && warmup > 0)
+      await measure({ ...task, name: pairNames[0] }, 'warm-up: ');
+  const pairs: PairRow[] = [];
+  for (const name of pairNames) {
+    const measured = await interleave(tasks, runs, (task) => measure<LoopRow>({ ...task, name }));
+    const rows = measured.map((ofTask) => ofTask.flat());
+    if (rows.some(({ length }) => length < runs)) continue;
+    const ratio = median(rows[0].map(({ perSecond }, run) => perSecond / rows[1][run].perSecond));
+    const [holdfast, redis, holdfastOnEtcd, etcd] = rows.flatMap(summaryOf);
+    pairs.push({ name, ratio, holdfast, redis, ...(etcd && { holdfastOnEtcd, etcd }) });
+  }
+  await cluster.stop();
+  return pairs;
+}
+
+function rowsOf({ holdfast, redis, holdfastOnEtcd, etcd }: PairRow) {
+  const onEtcd = holdfastOnEtcd && { ...holdfastOnEtcd, library: 'holdfast on etcd' };
+  return [holdfast, redis, onEtcd, etcd].filter((row) => row !== undefined);
+}
+
 await runScenario(command, async (all) => {
   const rows: LoopRow[] = [];
   const growth: GrowthRow[] = [];
@@ -116,10 +156,14 @@ await runScenario(command, async (all) => {
     await cluster.stop();
   }
   rows.sort((a, b) => LOOP_NAMES.indexOf(a.name) - LOOP_NAMES.indexOf(b.name));
-  const objectives = objectivesOf({ rows, growth });
-  console.log([rows, growth, objectives].map(recordsText).filter(Boolean).join('\n\n'));
+  const pairs = pairNames.length === 0 ? [] : await measurePairs(await all.startAnother('default'));
+  const allRows = [...rows, ...pairs.flatMap(rowsOf)];
+  const objectives = objectivesOf({ rows, growth, pairs });
+  console.log([allRows, growth, objectives].map(recordsText).filter(Boolean).join('\n\n'));
   for (const failure of failures) say(`NOT MEASURED: ${failure}`);
-  const hasErrors = rows.some(({ library, failed, lost }) => library === 'holdfast' && failed + lost > 0);
+  const hasErrors = allRows.some(
+    ({ library, failed, lost }) => library.startsWith('holdfast') && failed + lost > 0,
+  );
   process.exitCode = failures.length > 0 || hasErrors ? 1 : 0;
-  return { rows, growth, objectives, failures };
+  return { rows, growth, pairs, objectives, failures };
 });

@@ -3,9 +3,28 @@ import type { LoopRow } from './closed-loop.ts';
 import type { GrowthRow } from './growth.ts';
 import type { PatternName } from './patterns.ts';
 
+/** The default server, with its embedded shard, and redis-semaphore, measured in turns. */
+export interface PairRow {
+  readonly name: PatternName;
+  /** Of the turns per second: the median over the pairs of runs. */
+  readonly ratio: number;
+  readonly holdfast: LoopRow;
+  readonly redis: LoopRow;
+  /** If the libraries include etcd: one process of Holdfast on etcd, and etcd's own locks, in the same turns. */
+  readonly holdfastOnEtcd?: LoopRow;
+  readonly etcd?: LoopRow;
+}
+
+const PAIR_RATIOS_MIN: Partial<Record<PatternName, number>> = {
+  'default-1': 0.5,
+  'default-16': 0.8,
+  'default-500': 2.2,
+};
+
 export interface Results {
   readonly rows: readonly LoopRow[];
   readonly growth: readonly GrowthRow[];
+  readonly pairs?: readonly PairRow[];
 }
 
 interface Objective {
@@ -16,7 +35,7 @@ interface Objective {
 }
 
 /** Leaves out the objectives whose rows were not measured. */
-export function objectivesOf({ rows, growth }: Results): Objective[] {
+export function objectivesOf({ rows, growth, pairs = [] }: Results): Objective[] {
   const objectives: Objective[] = [];
   const add = (what: string, value: number | undefined, sign: '≤' | '≥', bound: number): void => {
     if (value === undefined) return;
@@ -38,5 +57,7 @@ export function objectivesOf({ rows, growth }: Results): Objective[] {
   add('unserved callers among 1,500', ours('turns')?.unserved, '≤', 0);
   const [worst] = growth.toSorted((a, b) => b.ratio - a.ratio);
   if (worst) add(`worst growth of CPU time per item (${worst.name})`, worst.ratio, '≤', 2);
+  for (const pair of pairs)
+    add(`rate of ${pair.name}: Holdfast ÷ redis-semaphore`, pair.ratio, '≥', PAIR_RATIOS_MIN[pair.name]!);
   return objectives;
 }

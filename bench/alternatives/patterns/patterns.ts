@@ -16,6 +16,8 @@ export interface Pattern {
   readonly title: string;
   readonly needs: keyof Client;
   readonly callers: number;
+  /** One client calls a server that has no flags, instead of six calling a cluster on etcd. */
+  readonly isOnDefaultServer?: true;
   readonly holdMs?: number;
   /** The locks of one turn, if it has several, or the states that it delivers. */
   readonly items?: number;
@@ -58,6 +60,9 @@ export const PATTERNS = {
     items: 2 * WATCHERS,
     prepare: watched,
   },
+  'default-1': onDefaultServer(1),
+  'default-16': onDefaultServer(16),
+  'default-500': onDefaultServer(500),
 } satisfies Record<string, Pattern>;
 
 export type PatternName = keyof typeof PATTERNS;
@@ -70,6 +75,16 @@ function semaphore(callers: number, limit: number, holdMs = 0): Pattern {
   const title = `${whole(callers)} callers, ${whole(limit)} permits${holdMs > 0 ? ` for ${holdMs} ms` : ''}`;
   const prepare = (caller: Caller) => () => caller.client.permit(caller.prefix, limit);
   return { title, needs: 'permit', callers, holdMs, prepare };
+}
+
+function onDefaultServer(callers: number): Pattern {
+  const title = `the default server, ${callers} ${callers === 1 ? 'caller' : 'callers'}`;
+  return { title, needs: 'lock', callers, isOnDefaultServer: true, prepare: newLock };
+}
+
+function newLock({ client, prefix, index }: Caller): Acquire {
+  let count = 0;
+  return () => client.lock(`${prefix}/${index}/${count++}`, index);
 }
 
 function ownLock({ client, prefix, index }: Caller): Acquire {
