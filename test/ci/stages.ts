@@ -213,7 +213,13 @@ export const STAGES: readonly Stage[] = [
     name: 'client-builds',
     level: 'full',
     purpose: 'the unit tests and guides of the Python, Go and Java clients, and the oldest and newest Python',
-    paths: ['java.clients', 'packages.clients', 'python-versions.clients', 'recipes.clients'],
+    paths: [
+      'java.clients',
+      'packages.clients',
+      'python-versions.clients',
+      'recipes.clients',
+      'schedulers.clients',
+    ],
     workers: 1,
   },
   {

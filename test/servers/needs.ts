@@ -19,6 +19,7 @@ import {
   NEXT_VERSIONS,
   provideBundlers,
   provideNext,
+  provideNodeCron,
   provideNpmTools,
 } from '../../harness/servers/programs/npm.ts';
 import { IS_ON_NEWER_ETCD, provideTool, type ToolName } from '../../harness/servers/programs/table.ts';
@@ -67,6 +68,7 @@ export const NEEDS: readonly (readonly [paths: RegExp, needs: readonly Need[]])[
   [/(conformance|table)\.clients/, [() => buildJavaProgram(JAVA_DRIVER)]],
   [/nginx\.etcd|commands\.bench|conformance\.clients/, ['NGINX']],
   [/(python-hosts|frameworks)\.clients/, ['PYTHON_HOSTS']],
+  [/schedulers\.clients/, [...tools('supercronic'), provideNodeCron]],
   [/python-versions\.clients/, ['PYTHON_OLDEST', 'PYTHON_NEWEST']],
   [/(maintenance|restore-places|backups|operations)\.etcd|helm\.tools/, tools('etcdutl')],
   [/etcd-upgrade\.etcd/, tools('etcd-3.6', 'etcd-3.7')],

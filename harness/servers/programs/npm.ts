@@ -35,6 +35,11 @@ export function provideNpmTools(): Promise<string> {
   return provideCommands(PACKAGES);
 }
 
+/** Returns the folder of the package node-cron. */
+export async function provideNodeCron(): Promise<string> {
+  return join(await provideCommands(['node-cron@4.6.2']), '../node-cron');
+}
+
 /** Returns the folder with the commands `npm` and `npx` of this version. */
 export function provideNpm(version: string): Promise<string> {
   return provideCommands([`npm@${version}`]);

@@ -171,6 +171,10 @@ const TOOLS = {
       debian('rsyslog-elasticsearch', 'usr/sbin/rsyslogd', { folder: 'rsyslog' }),
     ],
   },
+  supercronic: {
+    title: 'Supercronic, a cron that needs no root',
+    sources: [goBuild('supercronic', '0.2.48', 'github.com/aptible/supercronic')],
+  },
   wrk: { title: 'wrk', sources: [installed('/usr/bin/wrk'), debian('wrk', 'usr/bin/wrk')] },
 } satisfies Record<string, Program>;
 
