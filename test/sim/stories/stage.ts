@@ -60,7 +60,7 @@ export class Stage {
     const cluster = new Cluster(new Scheduler(random.fork('scheduler')), random, {
       shards: 1,
       machines: MACHINES.length,
-      machinesAtFirst: MACHINES.length,
+      machinesAtFirst: 1,
       workers: 1,
       slots: 32,
       requestTimeoutMs: LIMITS.requestTimeoutMsDefault,
@@ -72,6 +72,9 @@ export class Stage {
       places: hasRegions ? new Map([['s0', place]]) : undefined,
     });
     await cluster.begin();
+    // Another region that started first would serve the slots for a minute.
+    await runFor(cluster, 1_000);
+    for (const machine of MACHINES.slice(1)) cluster.start(machine);
     await runFor(cluster, SETTLE_MS);
     return new Stage(cluster);
   }
