@@ -669,7 +669,7 @@ export const LIMITS = {
    */
   arrivedBytesMax: 192 * KiB,
   /** How often a worker looks for slots to move to other shards after it found none. */
-  homesCheckMs: 200,
+  targetsCheckMs: 200,
   /** Default and maximum rate at which the whole cluster moves slots between shards. */
   movesPerSecondDefault: 200,
   movesPerSecondMax: 10_000,

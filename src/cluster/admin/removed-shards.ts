@@ -3,7 +3,12 @@
  * unserved.
  */
 import { eachEntry, type ShardStore } from '../../storage/store.ts';
-import { decodeMovedRecord, HOMES_PREFIX, MOVED_PREFIX, SLOT_PREFIX } from '../../storage/slots/records.ts';
+import {
+  decodeMovedRecord,
+  FOLLOWED_PREFIX,
+  MOVED_PREFIX,
+  SLOT_PREFIX,
+} from '../../storage/slots/records.ts';
 
 /**
  * Counts the slots that need the shard. It reads the records, because this process's owner map may be
@@ -19,7 +24,7 @@ export async function slotsThatNeed(removed: ShardStore, others: readonly ShardS
       const { pending, shard } = decodeMovedRecord(value);
       if (pending && shard === removed.name) slots.add(key.slice(MOVED_PREFIX.length));
     });
-  await eachEntry(removed, HOMES_PREFIX, {}, ({ key, value }) => {
+  await eachEntry(removed, FOLLOWED_PREFIX, {}, ({ key, value }) => {
     if (key.startsWith(SLOT_PREFIX)) slots.add(key.slice(SLOT_PREFIX.length));
     else if (key.startsWith(MOVED_PREFIX) && decodeMovedRecord(value).pending)
       slots.add(key.slice(MOVED_PREFIX.length));

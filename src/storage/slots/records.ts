@@ -39,7 +39,7 @@ export const EVICTED_PREFIX = `${PREFIX}slot-evicted/`;
 /** See `begunKey`. Through these keys, the watch of the slot records shows when terms begin and expire. */
 export const BEGUN_PREFIX = `${PREFIX}slot-begun/`;
 /** All keys that workers follow begin with this, so one read and one watch cover them. */
-export const HOMES_PREFIX = `${PREFIX}slot`;
+export const FOLLOWED_PREFIX = `${PREFIX}slot`;
 export const TERM_PREFIX = `${PREFIX}term/`;
 /** The entries of the audit trail, in the same commits as those of the journal. */
 export const TRAIL_PREFIX = `${PREFIX}trail/`;

@@ -61,7 +61,7 @@ export class TargetShards {
    * @param countMovers returns the number of workers that share the rate
    */
   allowance(now: number, countMovers: () => number): number {
-    if (now - this.countedAt >= LIMITS.homesCheckMs) {
+    if (now - this.countedAt >= LIMITS.targetsCheckMs) {
       this.movers = Math.max(1, countMovers());
       this.countedAt = now;
     }

@@ -9,7 +9,7 @@ import {
   decodeMovedRecord,
   decodeSlotRecord,
   GROUP_CHECKPOINT_PREFIX,
-  HOMES_PREFIX,
+  FOLLOWED_PREFIX,
   JOURNAL_PREFIX,
   journalKey,
   journalPrefix,
@@ -105,7 +105,7 @@ async function readNamedInRecords(
   const name = (slot: string, checkpoint: CheckpointRef | null): void => {
     if (checkpoint !== null) checkpoints.add(checkpointPrefix(Number(slot), checkpoint));
   };
-  await eachEntry(store, HOMES_PREFIX, {}, ({ key, value }) => {
+  await eachEntry(store, FOLLOWED_PREFIX, {}, ({ key, value }) => {
     if (key.startsWith(MOVED_PREFIX)) {
       const { term, checkpoint } = decodeMovedRecord(value);
       terms.add(term);

@@ -61,7 +61,7 @@ export class ShardMoves {
   refill(now: number): void {
     const { targetShards } = this.host;
     this.due = [];
-    if (!targetShards.isMoving || now - this.emptyAt < LIMITS.homesCheckMs) return this.gateways.rest();
+    if (!targetShards.isMoving || now - this.emptyAt < LIMITS.targetsCheckMs) return this.gateways.rest();
     const ready = new Map<string, boolean>();
     let allowed: number | undefined;
     let bytes = 0;

@@ -6,9 +6,9 @@
 import { Buffer } from 'node:buffer';
 import { SlotSet } from '../../../platform/slot-set.ts';
 import type { ShardStore } from '../../../storage/store.ts';
-import { HOMES_PREFIX, type TermRecord } from '../../../storage/slots/records.ts';
+import { FOLLOWED_PREFIX, type TermRecord } from '../../../storage/slots/records.ts';
 
-const STANDBY_PREFIX = `${HOMES_PREFIX}-standby/`;
+const STANDBY_PREFIX = `${FOLLOWED_PREFIX}-standby/`;
 
 /** @throws ShardError */
 export async function writeStandbyRecord(

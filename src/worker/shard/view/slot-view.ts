@@ -14,7 +14,7 @@ import { LIMITS } from '../../../platform/limits.ts';
 import {
   decodeMovedRecord,
   decodeSlotRecord,
-  HOMES_PREFIX,
+  FOLLOWED_PREFIX,
   MOVED_PREFIX,
   type MovedRecord,
   SLOT_PREFIX,
@@ -42,7 +42,7 @@ export interface SeenMove {
 export interface SlotViewListener {
   /** These slots have a new owner or next owner, or have left the shard. */
   ownersChanged(slots: readonly number[]): void;
-  /** A key under HOMES_PREFIX was written that is neither a slot record nor a move record. */
+  /** A key under FOLLOWED_PREFIX was written that is neither a slot record nor a move record. */
   keyWritten(key: string, value: Uint8Array): void;
   /** The view has got these keys from the store, and is about to apply them. */
   received?(events: readonly WatchEvent[]): void;
@@ -141,7 +141,9 @@ export class SlotView {
     const { doubts } = this;
     const entries: WatchEvent[] = [];
     // Records written while later pages are read come with the watch, and with the next read.
-    const revision = await eachChangedAfter(this.store, HOMES_PREFIX, this.known, (one) => entries.push(one));
+    const revision = await eachChangedAfter(this.store, FOLLOWED_PREFIX, this.known, (one) =>
+      entries.push(one),
+    );
     if (entries.length > 0) this.receive(entries);
     this.known = revision;
     this.settledDoubts = doubts;
@@ -150,7 +152,7 @@ export class SlotView {
     if (!this.closed && !this.fed) this.watch ??= this.open(revision);
   }
 
-  /** Adds keys under HOMES_PREFIX. They may arrive twice, and in any order. */
+  /** Adds keys under FOLLOWED_PREFIX. They may arrive twice, and in any order. */
   apply(events: readonly WatchEvent[]): void {
     const changed: number[] = [];
     for (const { key, value, modRevision } of events) {
@@ -185,8 +187,8 @@ export class SlotView {
 
   private open(revision: number): Watch {
     const watch: Watch = this.store.watch(
-      HOMES_PREFIX,
-      prefixEnd(HOMES_PREFIX),
+      FOLLOWED_PREFIX,
+      prefixEnd(FOLLOWED_PREFIX),
       revision,
       (events) => this.receive(events),
       () => {

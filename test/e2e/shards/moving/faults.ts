@@ -7,7 +7,7 @@ import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { LIMITS } from '../../../../src/platform/limits.ts';
 import { openEtcdStore } from '../../../../src/storage/etcd/store.ts';
 import { eachEntry, prefixEnd, type ShardStore, type WatchEvent } from '../../../../src/storage/store.ts';
-import { HOMES_PREFIX, MOVED_PREFIX, SLOT_PREFIX } from '../../../../src/storage/slots/records.ts';
+import { FOLLOWED_PREFIX, MOVED_PREFIX, SLOT_PREFIX } from '../../../../src/storage/slots/records.ts';
 import { checkClaims } from '../../../../harness/chaos/checker.ts';
 import { Started } from '../../../cli/client/started.ts';
 import { shardOn } from '../../../../harness/servers/etcd.ts';
@@ -56,7 +56,7 @@ export const faultsOfMoves = (moving: MovingShards): void => {
           for (const watch of watches) watch.close();
           resolve();
         };
-        return store.watch(HOMES_PREFIX, prefixEnd(HOMES_PREFIX), from[i].revision, onEvents, reject);
+        return store.watch(FOLLOWED_PREFIX, prefixEnd(FOLLOWED_PREFIX), from[i].revision, onEvents, reject);
       });
     });
     return { come };
