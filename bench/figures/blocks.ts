@@ -9,14 +9,14 @@ import { sum } from '../../loadtest/results/statistics.ts';
 import { check, errorsOf } from '../costs/scale/fit.ts';
 import { modelPoints } from '../costs/scale/observe.ts';
 import { clients } from './clients.ts';
-import { headline } from './headline.ts';
-import { levels } from './levels.ts';
+import { callers, failures, levelsInBrief } from './headline.ts';
+import { profiles, readGoals, readLevels } from './levels.ts';
 import { curve } from './overload.ts';
 import { readAuditResults, readResult } from './parts.ts';
 import { patterns } from './patterns.ts';
 import { availability, failover, regionLoss, rollouts } from './pauses.ts';
 import { refit, roughly } from './refit.ts';
-import { errorsText, machineText, percent, source, table, times, withRange } from './text.ts';
+import { count, errorsText, machineText, percent, source, table, times, withRange } from './text.ts';
 
 export const PAGES = [
   'README.md',
@@ -26,21 +26,17 @@ export const PAGES = [
 ];
 
 function cases(): string[] {
-  const [caller, held] = [readResult('caller'), readResult('held')];
-  const [regions, semaphore] = [readResult('regions'), readResult('semaphore')];
-  const alone = caller.rows[0].median;
+  const [held, regions] = [readResult('held'), readResult('regions')];
   const latency = ({ p50Ms, p95Ms }: Partial<Record<'p50Ms' | 'p95Ms', number>>): string =>
     `P50 / P95 ${times(p50Ms!, p95Ms!)} ms`;
   const roundTrips = Object.values(regions.roundTrips).map(whole).join(', ');
   return [
     [
-      `- **One caller**, whose ops each wait for a commit: ${whole(alone['achieved'])} ops/s, ${latency(alone)}. ${source(caller)}`,
-      `- **A contended semaphore**: ${whole(semaphore.rows[0].perSecond)} grants/s. ${source(semaphore)}`,
       `- **${whole(held.held)} held locks**, which are not being renewed, use ${digits(held.bytes / 1e9)} GB, and ${digits(held.etcdBytes / 1e9)} GB in two etcd shards. ` +
-        `Beside them, \`steady\` completes ${whole(held.achieved)} ops/s at ${latency(held)}. ` +
+        `Beside them, \`steady\` completes ${count(held.achieved)} ops/s at ${latency(held)}. ` +
         `Loading all without a standby takes ${digits(held.allMs / 1_000)} s. ${source(held)}`,
       `- **Three simulated regions**, with round trips of ${roundTrips} ms. ${source(regions)}`,
-      ...regions.figures.map(({ what, value }) => `  - ${what}: ${whole(value)} ms`),
+      ...regions.figures.map(({ what, value }) => `  - ${what}: ${count(value)} ms`),
     ].join('\n'),
   ];
 }
@@ -48,7 +44,7 @@ function cases(): string[] {
 function http(result = readResult('http')): string[] {
   const rows = result.rows.map(({ name, median: of }) => [
     `\`--front ${name}\``,
-    whole(of['achieved']) + errorsText(of['errorRate']),
+    count(of['achieved']) + errorsText(of['errorRate']),
     times(of['p50Ms'], of['p95Ms']),
   ]);
   return [table('front end | ops/s | P50 / P95 ms', rows), source(result)];
@@ -117,10 +113,12 @@ function bill(prices = readPrices(join(ROOT, 'deploy/prices.yaml'))): string[] {
 
 /** Each returns its paragraphs. */
 const BLOCKS: Readonly<Record<string, () => string[]>> = {
-  ...{ cases, failover, availability, alternatives, audited, costs, bill, headline },
+  ...{ cases, failover, availability, alternatives, audited, costs, bill },
+  ...{ callers, levelsInBrief, failures },
   clients,
   http,
-  levels,
+  levels: () => profiles(readLevels()),
+  goals: () => profiles(readGoals()),
   patterns,
   rollouts,
   curve: () => curve(readResult('curve')),

@@ -2,7 +2,7 @@
 import { digits, whole } from '../../loadtest/report/text.ts';
 import type { Compared } from '../runner/interleave.ts';
 import { readResult } from './parts.ts';
-import { source, table, times } from './text.ts';
+import { count, source, table, times } from './text.ts';
 
 const LIBRARIES: Readonly<Record<string, string>> = {
   TypeScript: 'redlock',
@@ -21,7 +21,7 @@ function rowsOf(results: readonly Compared[], callers: number): string[][] {
     if (pools.length === 0) return [];
     const [theirs] = pools.toSorted((a, b) => rateOf(b) - rateOf(a));
     const ratio = cpuOf(ours) / cpuOf(theirs);
-    const rates = [ours, theirs].map(rateOf).map(whole).join(' / ');
+    const rates = [ours, theirs].map(rateOf).map(count).join(' / ');
     return [
       [`${client} / ${library}`, whole(callers), rates, times(cpuOf(ours), cpuOf(theirs)), digits(ratio)],
     ];

@@ -2,53 +2,65 @@
 import { digits, whole } from '../../loadtest/report/text.ts';
 import { targetName, targetText, valueText } from '../../loadtest/slo/words.ts';
 import { readResult, type Result } from './parts.ts';
-import { machineText, source, table, times } from './text.ts';
+import { count, machineText, measured, source, table, times } from './text.ts';
 
-type Row = Result<'gate'>['rows'][number];
+type Part = Result<'gate'>;
+export type Row = Part['rows'][number];
 
 export function isMet({ died, checks, inconclusive }: Row): boolean {
   return !inconclusive && died === 0 && checks.every(({ met }) => met);
 }
 
-/** The objective and the verdict. A missed target has its value, which the table may not show. */
+/** The targets with the figures that were held against them, and the verdict. */
 export function judged(row: Row): string[] {
-  const { rate, checks, died, inconclusive } = row;
-  const bounds = checks.filter(({ target }) => target.endsWith('Ms')).map(targetText);
-  const missed = checks
-    .filter(({ met, measured }) => !met && measured !== undefined)
-    .map(
-      ({ target, measured }) =>
-        targetName(target) + (/^p\d/.test(target) ? '' : ` ${valueText(target, measured)}`),
-    );
-  const causes = [...(died > 0 ? ['a run failed'] : []), ...missed].join(', ');
-  return [
-    [`${whole(rate)}/s`, ...bounds].join(', ').replaceAll(' ms,', ','),
-    inconclusive ? '**inconclusive**' : (isMet(row) ? 'met' : '**missed**') + (causes && `: ${causes}`),
-  ];
+  const { checks, died, inconclusive } = row;
+  // Every profile has the targets for the rate and the errors, so those are shown only if they were missed.
+  const targets = checks
+    .filter(({ target, met }) => !met || (target !== 'achieved' && target !== 'errorRate'))
+    .flatMap(({ measured: value, ...check }) => {
+      if (value === undefined) return [];
+      const shown = check.target.endsWith('Ms') ? measured(value) : valueText(check.target, value);
+      return `${targetText(check)}: ${check.met ? shown : `**${shown}**`}`;
+    });
+  const missed = died > 0 ? '**missed**: a run failed' : '**missed**';
+  return [targets.join('; '), inconclusive ? '**inconclusive**' : isMet(row) ? 'met' : missed];
 }
 
-export function readLevels(): Result<'gate'>[] {
-  return (['gate', 'cluster', 'others', 'quorum', 'stretch'] as const).map((name) => readResult(name));
+export function missedTargets({ checks }: Row): string {
+  const missed = checks.filter(({ met }) => !met);
+  return missed.map(({ target }) => targetName(target)).join(' and ');
 }
 
-export function levels(): string[] {
-  const parts = readLevels();
+/** The profiles that `npm run slo` checks. */
+export function readLevels(): Part[] {
+  return (['gate', 'cluster', 'others'] as const).map((name) => readResult(name));
+}
+
+/** The profiles of `--stretch`, and `steady` on a replicated etcd. */
+export function readGoals(): Part[] {
+  return (['quorum', 'stretch'] as const).map((name) => readResult(name));
+}
+
+export function labelOf({ name, members }: Row): string {
+  return `\`${name}\`${members > 1 ? ` on ${members} members` : ''}`;
+}
+
+export function profiles(parts: readonly Part[]): string[] {
   const rows = parts.flatMap((part) => part.rows);
-  const label = ({ name, members }: Row): string =>
-    `\`${name}\`${members > 1 ? ` on ${members} members` : ''}`;
   // The CPU time of the processes that restart isn't measured.
   const cores = (row: Row): string => (row.name === 'rollout' ? '' : digits(row.cores));
   const cells = (row: Row, of = row.figures): string[] => [
-    label(row),
-    ...(of ? [whole(of.achieved), times(of.p50Ms, of.p95Ms, of.p99Ms), cores(row)] : ['', '', '']),
+    labelOf(row),
+    `${whole(row.rate)} / ${of ? count(of.achieved) : '–'}`,
+    ...(of ? [times(of.p50Ms, of.p95Ms, of.p99Ms), cores(row)] : ['', '']),
     ...judged(row),
   ];
   const ceilings = rows.flatMap((row) =>
-    row.ceiling ? `${times(row.ceiling.p50Ms, row.ceiling.p95Ms)} ms for ${label(row)}` : [],
+    row.ceiling ? `${times(row.ceiling.p50Ms, row.ceiling.p95Ms)} ms for ${labelOf(row)}` : [],
   );
   return [
     table(
-      'profile | ops/s | P50 / P95 / P99 ms | cores | objective | verdict',
+      'profile | ops/s sent / completed | P50 / P95 / P99 ms of all ops | cores | target: measured | verdict',
       rows.map((row) => cells(row)),
     ),
     `${machineText(parts)} ${source(...parts)} Ceiling, P50 / P95 of one run: ${ceilings.join(', ')}.`,

@@ -1,4 +1,5 @@
-/** The README's plot of rising load. */
+/** The plot of rising load. */
+import { posix } from 'node:path';
 import { lineChart, type Series } from '../../loadtest/report/charts.ts';
 import type { FloodFigures } from '../costs/overload/flood.ts';
 import type { Result } from './parts.ts';
@@ -47,9 +48,5 @@ export function plot({ rows }: Result<'curve'>): string {
 }
 
 export function curve(result: Result<'curve'>): string[] {
-  return [
-    '**What happens under too much load?** Holdfast [delays and then rejects the heaviest callers](docs/operating/overload.md) and serves the others first. ' +
-      `Here three processes get a rising load beside a small application. ${source(result)}`,
-    `![${TITLE}](${PLOT})`,
-  ];
+  return [`![${TITLE}](${posix.relative('docs/reference', PLOT)})`, source(result)];
 }

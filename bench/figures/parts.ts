@@ -33,7 +33,6 @@ export const PARTS = {
     keep: (of: Outcome) => profiles(of, 3),
   },
   stretch: { args: 'slo --only kafka,sockets,rollout --runs 1', keep: profiles },
-  caller: { args: 'caller --runs 3 --seconds 10', keep: compared },
   http: { args: 'http --runs 3', keep: compared },
   rollouts: { args: 'held --locks 10000000 --events surge', keep: events },
   held: { args: 'held --locks 10000000 --load-seconds 10 --no-restart', keep: heldLocks },
@@ -51,10 +50,6 @@ export const PARTS = {
     keep: services,
   },
   patterns: { args: 'patterns', keep: contended },
-  semaphore: {
-    args: 'patterns --only semaphore --libraries holdfast --runs 3 --seconds 10',
-    keep: contended,
-  },
   'default-server': { args: 'patterns --only default-1,default-16,default-500 --runs 3', keep: paired },
   curve: { args: 'overload owners --factors 0.25,0.5,1,2,3 --seconds 5 --warmup 6 --runs 3', keep: floods },
   'region-loss': { args: 'regions --only other-lost,home-lost --at-once 1', keep: distances },
@@ -62,6 +57,8 @@ export const PARTS = {
 
 /** Parts that no page shows. Scripts may name them, so they still run, but their results are not stored. */
 const UNPUBLISHED_PARTS = {
+  caller: 'caller --runs 3 --seconds 10',
+  semaphore: 'patterns --only semaphore --libraries holdfast --runs 3 --seconds 10',
   'session-rollouts': 'held --sessions 1000 --locks 1000000 --events surge,scale-in,drain',
   waiters: 'waiters --only holdfast-alone --runs 1 --seconds 10 --warmup 4',
   sessions: 'held --sessions 10000 --locks 10000000 --no-plain --no-expiry',

@@ -2,16 +2,26 @@
 import { digits, markdownTable, whole } from '../../loadtest/report/text.ts';
 import { type Context, readResult } from './parts.ts';
 
-export const times = (...ms: number[]): string => ms.map(digits).join(' / ');
+/** At most three digits, because the machines vary by far more than that: "0.66", "17.4", "967,000". */
+export function measured(value: number): string {
+  return value < 100 ? digits(value) : count(value);
+}
+
+/** The same for what is counted: "54", "18,700". */
+export function count(value: number): string {
+  return whole(value < 1_000 ? value : Number(value.toPrecision(3)));
+}
+
+export const times = (...ms: number[]): string => ms.map(measured).join(' / ');
 export const percent = (share: number): string => `${whole(100 * share)} %`;
 export const table = (head: string, rows: string[][]): string => markdownTable([head.split(' | '), ...rows]);
 export const errorsText = (share = 0): string =>
   share > 0 ? `, with ${Number((100 * share).toPrecision(3))} % errors` : '';
 
-/** "1,506 (1,300–1,985)", or only the value if there was one run. */
+/** "1,510 (1,300–1,990)", or only the value if there was one run. */
 export function withRange(value: number, runs: readonly number[]): string {
   const [least, most] = [Math.min(...runs), Math.max(...runs)];
-  return whole(value) + (least === most ? '' : ` (${whole(least)}–${whole(most)})`);
+  return count(value) + (least === most ? '' : ` (${count(least)}–${count(most)})`);
 }
 
 /** Names the machine only if it is not that of the service levels. */
@@ -22,10 +32,11 @@ function versionText({ version, host }: Context): string {
 /** The number of runs and the command of each result. */
 export function source(...results: Context[]): string {
   const commands = results.map(({ runs, command, isPooled }, i) => {
-    const count = runs === 1 ? 'One run: ' : isPooled ? `All ops of ${runs} runs: ` : `Median of ${runs}: `;
+    const runsText =
+      runs === 1 ? 'One run: ' : isPooled ? `All ops of ${runs} runs: ` : `Median of ${runs}: `;
     const shown = i === 0 ? command : command.replace('npm run bench -- ', '');
     const version = results[i].version === results[i + 1]?.version ? '' : versionText(results[i]);
-    return `${runs === results[i - 1]?.runs ? '' : count}\`${shown}\`${version}${runs === results[i + 1]?.runs ? ',' : '.'}`;
+    return `${runs === results[i - 1]?.runs ? '' : runsText}\`${shown}\`${version}${runs === results[i + 1]?.runs ? ',' : '.'}`;
   });
   return commands.join(' ');
 }

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { PAGES, withFigures } from '../../bench/figures/blocks.ts';
-import { judged } from '../../bench/figures/levels.ts';
+import { isMet, judged, readGoals, readLevels } from '../../bench/figures/levels.ts';
 import { plot, PLOT } from '../../bench/figures/overload.ts';
 import { PARTS, readAuditResults, readResult, rounded } from '../../bench/figures/parts.ts';
 import { refit } from '../../bench/figures/refit.ts';
@@ -80,11 +80,18 @@ test('a missed objective and a run that died are stored, and shown as missed', (
     newRun({ offered: 250, achieved: 250 }),
   ].map((run) => newFound({ runs: [run] }));
   const { rows } = PARTS.stretch.keep(outcomeOf({ members: 1, profiles } as unknown as Circumstances));
-  const objective = '500/s, P50 ≤ 2.5, P95 ≤ 6, P99 ≤ 20 ms';
-  expect(JSON.parse(JSON.stringify(rows, rounded)).map(judged)).toEqual([
-    [objective, 'met'],
-    [objective, '**missed**: achieved 80 %, P95'],
-    [objective, '**missed**: a run failed'],
-    [objective, '**inconclusive**'],
+  const [met, missed, died, inconclusive] = JSON.parse(JSON.stringify(rows, rounded)).map(judged);
+  expect(met).toEqual([expect.not.stringContaining('**'), 'met']);
+  expect(missed).toEqual([
+    'achieved ≥ 99 %: **80 %**; P50 ≤ 2.5 ms: 2.00; P95 ≤ 6 ms: **7.00**; P99 ≤ 20 ms: 15.0',
+    '**missed**',
   ]);
+  expect(died).toEqual(['', '**missed**: a run failed']);
+  expect(inconclusive[1]).toBe('**inconclusive**');
+});
+
+test('the README names every profile that was missed', () => {
+  const readme = readFileSync('README.md', 'utf8');
+  const rows = [...readLevels(), ...readGoals()].flatMap((part) => part.rows);
+  expect(rows.filter((row) => !isMet(row) && !readme.includes(`\`${row.name}\``))).toEqual([]);
 });
