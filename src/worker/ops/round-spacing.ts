@@ -1,4 +1,4 @@
-/** Keeps a least time between the rounds of a worker, while its store can't take many (shard/storage-space.ts). */
+/** Keeps a least time between a worker's rounds, while its store can't take many (worker/shard/storage-space.ts). */
 import type { Clock, Timer } from '../../platform/clock.ts';
 
 export class RoundSpacing {

@@ -6,8 +6,8 @@
  * there only the locks count towards the watermark, as long as everything together stays below DISK_SHARE_MAX.
  *
  * While etcd compacts slowly, most of its database is history, which no shorter journal frees. The watermark then
- * rises to HISTORY_SHARE_MAX, less twice the size of the locks, for their checkpoints and releases. Above half,
- * commits are also spaced out: each leaves keys, and a compaction's time depends on their number.
+ * rises to HISTORY_SHARE_MAX, less twice the size of the locks, for their checkpoints and releases. Commits are
+ * also spaced out: each leaves keys, and a compaction's time depends on their number.
  *
  *   enough   less than half is in use, or the watermark has risen
  *   low      more is. The journal is kept as short as possible
@@ -31,7 +31,9 @@ const DISK_SHARE_MAX = 3 / 4;
  * 66,667 ops/s, before the backlog's keys are gone.
  */
 const HISTORY_SHARE_MAX = 7 / 8;
-/** A shard gets 200 commits/s above half of its quota, and more only from over eight workers. */
+/** Above what a full audit backlog takes by itself. At half, too many keys have been written already. */
+const SPACED_SHARE = 3 / 8;
+/** The shard then gets 200 commits/s, and more only from over eight workers. */
 const COMMIT_SPACING_MS_PER_WORKER = 5;
 const COMMIT_SPACING_MS_MAX = 40;
 /** A store that is short of space is checked more often, so that it reopens soon. */
@@ -121,7 +123,7 @@ export class StorageSpace {
     const hasRisen = risenTo > capacity / 2;
     this.isNearQuota = hasRisen && bytesInUse >= capacity / 2;
     const spacingMs = Math.min(COMMIT_SPACING_MS_PER_WORKER * workers, COMMIT_SPACING_MS_MAX);
-    this.commitSpacingMs = this.isNearQuota ? spacingMs : 0;
+    this.commitSpacingMs = hasRisen && bytesInUse >= SPACED_SHARE * capacity ? spacingMs : 0;
     if (hasRisen) {
       const rule = `may hold ${formatMib(risenTo)} while it compacts its history slowly`;
       return this.watermark.update(

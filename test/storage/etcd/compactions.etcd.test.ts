@@ -133,4 +133,19 @@ describe.skipIf(etcdMissing)('the record of the last compaction', () => {
     const { value } = (await store.get(COMPACTION_KEY))!;
     expect(JSON.parse(Buffer.from(value).toString())).toMatchObject({ revision });
   });
+
+  it('tells all processes that a compaction is slow, until one is quick', async () => {
+    const cluster = await start({ settings: [...SLOW, ['quota-backend-bytes', String(2 ** 26)]] });
+    const [store, other] = [open(cluster), open(cluster)];
+    // Just over a quarter of the quota.
+    for (let i = 0; i < 18; i++)
+      await store.txn({ compares: [], changes: [{ put: `large/${i}`, value: Buffer.alloc(1_000_000) }] });
+    const revision = await write(store, 30);
+    setLimits({ slowCompactionMs: 100 });
+    await store.compact(revision);
+    expect((await other.status()).isCompactionSlow).toBe(true);
+    setLimits({ slowCompactionMs: 60_000 });
+    await store.compact(await write(store));
+    expect((await other.status()).isCompactionSlow).toBeUndefined();
+  });
 });

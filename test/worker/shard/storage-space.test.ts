@@ -128,7 +128,7 @@ it('etcd stays open up to seven eighths of its quota, but only while it compacts
   rig.check();
 });
 
-it('spaces out the commits only above half of the quota', async () => {
+it('spaces out the commits only above three eighths of the quota', async () => {
   const { rig, a } = await alone();
   const commit = a.connection.commit.bind(a.connection);
   let sentAt: number[] = [];
@@ -146,8 +146,8 @@ it('spaces out the commits only above half of the quota', async () => {
     expect(ids.filter((id) => !a.responses.has(id))).toEqual([]);
     return Math.min(...sentAt.slice(1).map((at, i) => at - sentAt[i]));
   };
-  expect(await shortestGapAt(6e8)).toBeGreaterThan(4.9);
-  expect(await shortestGapAt(4e8)).toBeLessThan(4.9);
+  expect(await shortestGapAt(4e8)).toBeGreaterThan(4.9);
+  expect(await shortestGapAt(3.5e8)).toBeLessThan(4.9);
   rig.check();
 });
 
