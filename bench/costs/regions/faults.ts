@@ -3,6 +3,7 @@
  */
 import { checkClaims } from '../../../harness/chaos/checker.ts';
 import { pause } from '../../../harness/servers/holdfast.ts';
+import { Holders } from './holders.ts';
 import { Offered } from './offered.ts';
 import { Rivals, Steady } from './measure.ts';
 import { REGIONS } from './network.ts';
@@ -11,6 +12,8 @@ import { HOME, type RegionalService } from './service.ts';
 
 /** Enough names that most of the 512 slots get one. */
 const NAMES_OF_ALL_SLOTS = 2_000;
+/** A lock with a TTL of 10 s is renewed when two thirds of it are left. */
+const SERVED_SECONDS_MAX = 6.6;
 /** A recovery that takes longer is reported with this time. */
 const HOMECOMING_MS_MAX = 130_000;
 /** Assumed failure rates, higher than those that operators of large networks report. */
@@ -38,10 +41,27 @@ async function takeAllSlots(service: RegionalService, from: number): Promise<{ f
   return { first: Math.min(...times), all: Math.max(...times) };
 }
 
-const takeOver = (what: string, { first, all }: { first: number; all: number }): Figure[] => [
-  { what: `${what}: first global grant elsewhere`, value: first / 1_000, unit: 's', max: 12 },
-  { what: `${what}: all global slots served`, value: all / 1_000, unit: 's', max: 15 },
-];
+/** Measures the takeover after `strike` has hit the home region, and what it costs the clients elsewhere. */
+async function takeover(
+  service: RegionalService,
+  what: string,
+  strike: () => Promise<void> | void,
+): Promise<Figure[]> {
+  const holders = await Holders.begin(service);
+  const struckAt = performance.now();
+  await strike();
+  const { first, all } = await takeAllSlots(service, struckAt);
+  return [
+    {
+      what: `${what}: first global grant elsewhere`,
+      value: first / 1_000,
+      unit: 's',
+      max: SERVED_SECONDS_MAX,
+    },
+    { what: `${what}: all global slots served`, value: all / 1_000, unit: 's', max: SERVED_SECONDS_MAX },
+    ...(await holders.end(what)),
+  ];
+}
 
 /**
  * Measures how long slots and the etcd leader take to return home after a repair, and what clients notice.
@@ -74,66 +94,54 @@ async function homecoming(
 }
 
 async function homeKilled(service: RegionalService): Promise<Figure[]> {
-  const [holder, ...waiters] = (['eu-west', 'us-west', 'eu-west'] as const).map((region) =>
-    service.client(region, PATIENT),
-  );
-  const name = fresh('queue');
-  const held = await holder.acquire(name, { ttlMs: 120_000 });
-  const order: number[] = [];
-  const waiting = waiters.map(async (waiter, i) => {
-    await pause(i * 1_000);
-    const lock = await waiter.acquire(name, { waitMs: 120_000 });
-    order.push(i);
-    await lock.release();
-  });
-  await pause(2_000);
   const offered = new Offered(service);
-  const killedAt = performance.now();
-  await service.lose(HOME);
-  const slots = await takeAllSlots(service, killedAt);
-  await held.release();
-  await Promise.all(waiting);
-  await Promise.all([holder, ...waiters].map((client) => client.close()));
   return [
-    ...takeOver('home killed', slots),
-    {
-      what: 'home killed: waiters that lost their position',
-      value: order[0] === 0 ? 0 : 1,
-      unit: '',
-      max: 0,
-    },
+    ...(await takeover(service, 'home killed', () => service.lose(HOME))),
     ...(await homecoming(service, 'home back', () => service.bringBack(HOME))),
     ...(await offered.stop('home killed', TIMES_A_MONTH.homeKilled, HOME)),
   ];
-}
-
-/** Measures only the takeover. `homeKilled` also waits over a minute for the slots to return. */
-async function homeLost(service: RegionalService): Promise<Figure[]> {
-  const killedAt = performance.now();
-  await service.lose(HOME);
-  const slots = await takeAllSlots(service, killedAt);
-  await service.bringBack(HOME);
-  return takeOver('home region lost', slots);
 }
 
 async function homeCut(service: RegionalService): Promise<Figure[]> {
   const inside = service.client(HOME, { timeoutMs: 3_000 });
   await inside.get('open-the-connection');
   const offered = new Offered(service);
-  await service.network.cut(HOME);
-  const cutAt = performance.now();
-  const steady = new Steady(inside, fresh('cut'));
-  const slots = await takeAllSlots(service, cutAt);
+  let steady!: Steady;
+  const takenOver = await takeover(service, 'home cut off', async () => {
+    await service.network.cut(HOME);
+    steady = new Steady(inside, fresh('cut'));
+  });
   await steady.stop();
   const heal = async (): Promise<void> => service.network.heal();
   const figures = await homecoming(service, 'home joined again', heal);
   await inside.close();
   return [
     { what: 'home cut off: global grants there', value: steady.grants.length, unit: '', max: 0 },
-    ...takeOver('home cut off', slots),
+    ...takenOver,
     ...figures,
     ...(await offered.stop('home cut off', TIMES_A_MONTH.homeCut, HOME)),
   ];
+}
+
+// These measure only the takeover. The two above also wait over a minute for the slots to return.
+
+function homeLost(service: RegionalService): Promise<Figure[]> {
+  return takeover(service, 'home region lost', () => service.lose(HOME));
+}
+
+function homeIsolated(service: RegionalService): Promise<Figure[]> {
+  return takeover(service, 'home region isolated', () => service.network.cut(HOME));
+}
+
+/** Like a machine without power, a frozen program closes no connection. */
+function ownerFrozen(service: RegionalService): Promise<Figure[]> {
+  return takeover(service, 'owner frozen', () => service.freeze(HOME, 'SIGSTOP'));
+}
+
+function machineFrozen(service: RegionalService): Promise<Figure[]> {
+  return takeover(service, "owner and etcd's leader frozen", () => {
+    for (const name of ['holdfast', 'global'] as const) service.freeze(HOME, 'SIGSTOP', name);
+  });
 }
 
 async function otherLost(service: RegionalService): Promise<Figure[]> {
@@ -233,5 +241,13 @@ export const FAULTS: readonly Scenario[] = [
   { name: 'other-lost', about: 'a region that is not the home is killed', run: otherLost },
   { name: 'started-alone', about: 'a process starts in a region that is cut off', run: startedAlone },
   { name: 'leader-killed', about: 'the leader of the global etcd is killed', run: leaderKilled },
-  { name: 'home-lost', about: 'the home region is killed while idle', run: homeLost },
+  { name: 'home-lost', about: 'the home region is killed while idle', isBrief: true, run: homeLost },
+  { name: 'home-isolated', about: 'the home region is cut off while idle', isBrief: true, run: homeIsolated },
+  { name: 'owner-frozen', about: 'the owner of the global slots freezes', isBrief: true, run: ownerFrozen },
+  {
+    name: 'machine-frozen',
+    about: "that owner freezes together with etcd's leader",
+    isBrief: true,
+    run: machineFrozen,
+  },
 ];

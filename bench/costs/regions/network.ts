@@ -4,6 +4,8 @@
  *
  *   link: up ─ cut: packets are silently dropped ─► cut ─ heal ─► up
  *
+ * Healing takes a moment, because it starts a relay. For faults with exact times, a running relay drops packets.
+ *
  * Needs root, `ip` (package iproute2) and /dev/net/tun. Debian's package vde2 is unpacked once
  * into the cache.
  */
@@ -17,6 +19,8 @@ import { unpackPackage } from '../../../src/cli/dev/programs/debian-package.ts';
 import { cacheFolder, printToStderr } from '../../../src/cli/dev/programs/provide.ts';
 import { Namespace } from './namespace.ts';
 import { startRelay } from '../../system/delay.ts';
+import type { RelayChange } from '../../system/relay.ts';
+import { pause } from '../../../harness/servers/holdfast.ts';
 import { median } from '../../../loadtest/results/statistics.ts';
 import { until } from '../../../harness/patience.ts';
 
@@ -122,10 +126,21 @@ export class Network {
   async cut(region: Region): Promise<void> {
     this.cutAt ??= performance.now();
     const lines = [...this.lines].filter(([key]) => key.split(' ').includes(region));
-    for (const [key, child] of lines) {
-      this.lines.delete(key);
-      if (child.kill('SIGKILL')) await once(child, 'exit');
-    }
+    for (const [key] of lines) this.lines.delete(key);
+    await Promise.all(lines.flatMap(([, child]) => (child.kill('SIGKILL') ? once(child, 'exit') : [])));
+  }
+
+  /** Drops the share of the packets that `lossOf` returns for each direction of each link, for `ms`. */
+  async disturb(lossOf: (from: Region, to: Region) => number, ms: number): Promise<void> {
+    const set = (of: typeof lossOf): void => {
+      for (const [one, other] of DISTANCES) {
+        const change: RelayChange = { losses: [of(one, other), of(other, one)] };
+        this.lines.get(`${one} ${other}`)!.send(change);
+      }
+    };
+    set(lossOf);
+    await pause(ms);
+    set(() => 0);
   }
 
   /** Reconnects all regions. */

@@ -14,6 +14,8 @@ export interface Figure {
 export interface Scenario {
   readonly name: string;
   readonly about: string;
+  /** It takes seconds, and may leave the service broken. */
+  readonly isBrief?: boolean;
   run(service: RegionalService, seconds: number): Promise<Figure[]>;
 }
 

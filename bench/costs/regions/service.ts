@@ -28,7 +28,7 @@ const PLAIN_HTTP_PORT = 7421;
 const READY_MS = 90_000;
 const STOP_MS = 5_000;
 const { node, front } = await serverRuntime();
-const MAIN = join(ROOT, 'dist/cli/main.js');
+const MAIN = 'dist/cli/main.js';
 const RIGHTS = ['lock', 'read', 'admin'].flatMap((right) => ['--right', right]);
 
 interface ShardReport {
@@ -42,28 +42,39 @@ export class RegionalService {
   readonly apiKey: string;
   private readonly folder: string;
   private readonly etcdCommand: readonly string[];
+  private readonly programs: readonly string[];
   /** Keyed like "us-east holdfast". */
   private readonly children = new Map<string, Child>();
 
-  private constructor(folder: string, network: Network, etcdCommand: readonly string[]) {
+  private constructor(
+    folder: string,
+    network: Network,
+    etcdCommand: readonly string[],
+    programs: readonly string[],
+  ) {
+    this.programs = programs;
     this.folder = folder;
     this.network = network;
     this.etcdCommand = etcdCommand;
     const keys = ['keys', 'create', '--file', this.path('keys.yaml'), '--principal', 'bench', ...RIGHTS];
-    this.apiKey = execFileSync(process.execPath, [MAIN, ...keys], { encoding: 'utf8', stdio: 'pipe' }).trim();
+    this.apiKey = execFileSync(process.execPath, [join(ROOT, MAIN), ...keys], {
+      encoding: 'utf8',
+      stdio: 'pipe',
+    }).trim();
     writeFileSync(this.path('cluster-key'), 'a key for this benchmark alone', { mode: 0o600 });
     writeFileSync(this.path('shards.yaml'), JSON.stringify(shardsFile()));
   }
 
-  static async start(folder: string): Promise<RegionalService> {
+  /** @param programs the built folder that each region runs, or one for all */
+  static async start(folder: string, programs: readonly string[]): Promise<RegionalService> {
     const etcd = await provideProgram('etcd');
     const etcdCommand = [etcd.path, ...(await recommendedFlags(etcd))];
-    const service = new RegionalService(folder, await Network.make(folder), etcdCommand);
+    const service = new RegionalService(folder, await Network.make(folder), etcdCommand, programs);
     for (const region of REGIONS) service.startEtcds(region);
     // The first process at home creates the cluster.
-    for (const region of REGIONS) {
-      service.startHoldfast(region);
-      await service.serving(region);
+    for (const regions of [[HOME], REGIONS.filter((region) => region !== HOME)]) {
+      for (const region of regions) service.startHoldfast(region);
+      for (const region of regions) await service.serving(region);
     }
     await service.settled();
     return service;
@@ -80,13 +91,14 @@ export class RegionalService {
 
   /** Kills everything in a region, as in a power failure. */
   async lose(region: Region): Promise<void> {
+    // The links go first, or the other regions would see the connections close.
+    const cut = this.network.cut(region);
     const inside = [...this.children].filter(([key]) => key.startsWith(region));
     for (const [key, child] of inside) {
       child.process.kill('SIGKILL');
       this.children.delete(key);
     }
-    await this.network.cut(region);
-    await Promise.all(inside.map(([, child]) => child.ended));
+    await Promise.all([cut, ...inside.map(([, child]) => child.ended)]);
   }
 
   /** Kills one program of a region: `holdfast`, or the member of the global etcd. */
@@ -110,8 +122,8 @@ export class RegionalService {
   }
 
   /** Freezes or resumes a process. A frozen process accepts connections but does not respond. */
-  freeze(region: Region, signal: 'SIGSTOP' | 'SIGCONT'): void {
-    this.children.get(`${region} holdfast`)!.process.kill(signal);
+  freeze(region: Region, signal: 'SIGSTOP' | 'SIGCONT', name: 'holdfast' | 'global' = 'holdfast'): void {
+    this.children.get(`${region} ${name}`)!.process.kill(signal);
   }
 
   /** The URL of a baseline process without places, on its own etcd. It is started on first use. */
@@ -145,7 +157,8 @@ export class RegionalService {
   /** Brings back whatever is cut off, frozen or killed. */
   async repair(): Promise<void> {
     for (const region of REGIONS) {
-      if (this.children.has(`${region} holdfast`)) this.freeze(region, 'SIGCONT');
+      for (const name of ['holdfast', 'global'] as const)
+        if (this.children.has(`${region} ${name}`)) this.freeze(region, 'SIGCONT', name);
       await this.bringBack(region);
     }
   }
@@ -174,7 +187,7 @@ export class RegionalService {
     return owners.every((owner) => owner === owners[0]) ? owners[0] : undefined;
   }
 
-  private async ownerSeenFrom(asked: Region): Promise<Region | undefined> {
+  async ownerSeenFrom(asked: Region): Promise<Region | undefined> {
     const cluster = await this.json<{ shards: ShardReport[] }>(`${this.url(asked)}/v1/cluster`, {});
     const global = cluster?.shards.find(({ name }) => name === 'g0');
     if (global?.slots !== GLOBAL_SLOTS || global.owners.length !== 1) return undefined;
@@ -270,7 +283,8 @@ export class RegionalService {
 
   private startProcess(region: Region, name: string, more: readonly string[], port: number): void {
     const own = ['--host', '0.0.0.0', '--port', String(port), '--data', this.path(`${region}-${name}`)];
-    const args = [MAIN, 'serve', ...own, '--keys', this.path('keys.yaml'), '--workers', '1', ...more];
+    const main = join(this.programs[REGIONS.indexOf(region)] ?? this.programs[0], MAIN);
+    const args = [main, 'serve', ...own, '--keys', this.path('keys.yaml'), '--workers', '1', ...more];
     this.launch(region, name, [node, ...args, '--front', front]);
   }
 
