@@ -4,12 +4,13 @@
  */
 import { Buffer } from 'node:buffer';
 import { createHash } from 'node:crypto';
-import type { Socket } from 'node:net';
-import type { TLSSocket } from 'node:tls';
+import { type createConnection, isIP, type Socket } from 'node:net';
+import { connect as connectTls, type TLSSocket } from 'node:tls';
 import { WebSocket } from 'ws';
 import { LIMITS } from '../../platform/limits.ts';
 import { freeReadBuffers } from '../../platform/resources/socket-buffers.ts';
 import { BINARY, maskedHeaderBytes, writeMaskedHeader } from '../../protocol/masked-header.ts';
+import { type Dialed, Dialer } from './dialer.ts';
 
 /** One connection to a peer. It is never reused after it breaks. */
 export interface Wire {
@@ -50,14 +51,15 @@ export const openWebSocket: OpenWire = (address, events, tls) => new WebSocketWi
 class WebSocketWire implements Wire {
   private readonly ws: WebSocket;
   private readonly copies = new Copies();
+  private readonly dialer = new Dialer();
   private socket: Socket | undefined;
   private isClosed = false;
   certificate: Uint8Array | undefined;
 
   constructor(address: string, events: WireEvents, tls = false) {
     this.ws = new WebSocket(`${tls ? 'wss' : 'ws'}://${address}${PEER_PATH}`, {
-      // The handshake of the link proves that the certificate belongs to the peer (handshake.ts).
-      rejectUnauthorized: false,
+      // The types of `ws` lack this form of the option, which it passes on to `http.request`.
+      createConnection: connectWith(this.dialer, tls) as unknown as typeof createConnection,
       perMessageDeflate: false,
       autoPong: false,
       maxPayload: FRAME_BYTES_MAX,
@@ -90,6 +92,7 @@ class WebSocketWire implements Wire {
       (error) => (fault = error.message || (error as NodeJS.ErrnoException).code || 'error'),
     );
     this.ws.on('close', (code, reason) => {
+      this.dialer.stop();
       const text = reason.toString();
       end(text !== '' ? text : fault !== '' ? fault : `closed with ${code}`);
     });
@@ -108,8 +111,18 @@ class WebSocketWire implements Wire {
 
   close(): void {
     this.isClosed = true;
+    this.dialer.stop();
     this.ws.terminate();
   }
+}
+
+function connectWith(dialer: Dialer, tls: boolean) {
+  return ({ host, port }: { host: string; port: string | number }, done: Dialed): void =>
+    dialer.dial(host, Number(port), (error, socket) => {
+      if (socket === undefined || !tls) return done(error, socket);
+      // The handshake of the link proves that the certificate belongs to the peer (handshake.ts).
+      done(null, connectTls({ socket, servername: isIP(host) ? '' : host, rejectUnauthorized: false }));
+    });
 }
 
 const CHUNK_BYTES = 512 * 1024;
