@@ -16,7 +16,7 @@ import { grpcPieces } from '../../../src/storage/etcd/grpc/messages.ts';
 import type { OpenTransport } from '../../../src/storage/etcd/grpc/transport.ts';
 import { setLimits } from '../../worker/rig.ts';
 import { failureOf } from '../conformance/scene.ts';
-import { respond, RESPONSE, respondWith, listen, startMember } from './fake-member.ts';
+import { rejectWith, respond, RESPONSE, respondWith, listen, startMember } from './fake-member.ts';
 import { until } from '../../../harness/patience.ts';
 
 /** Both transports must report the same outcome for a call, whatever the member does. */
@@ -278,6 +278,35 @@ describe.each(TRANSPORTS)('a member behind %s', (_, open) => {
     await until(() => expect(channel.member).toBe(0));
     await ask(channel);
     expect(called).toBe('near');
+  });
+
+  it('that is near and was left during an election is used again before a silent one has timed out', async () => {
+    let isElecting = false;
+    let wasSilentTried = false;
+    let checks = 0;
+    // The election ends only after the channel has seen it, and has turned to the silent member.
+    const state = {
+      get hasLeader(): boolean {
+        if (isElecting && ++checks > 3 && wasSilentTried) isElecting = false;
+        return !isElecting;
+      },
+    };
+    const near = await startMember(
+      (stream) => (isElecting ? rejectWith(stream, 2, 'raft proposal dropped') : respond(stream)),
+      state,
+    );
+    const silent = createServer((socket) => {
+      wasSilentTried = true;
+      socket.on('error', () => undefined);
+      onTestFinished(() => void socket.destroy());
+    });
+    // The attempt on the silent member would outlast the test.
+    const channel = channelTo([near, await listen(silent)], 3_600_000, undefined, 1);
+    await ask(channel);
+    isElecting = true;
+    await failureOf(ask(channel));
+    await until(() => expect(channel.member).toBe(1));
+    expect([await ask(channel), channel.member]).toEqual([RESPONSE, 0]);
   });
 
   it('whose leader changed may have lost a write, which ends long before its timeout', async () => {

@@ -13,7 +13,8 @@
  * If calls are late, the channel can move to a faster member (../slow-member.ts).
  *
  * If some members are near, the connection returns to them: while it uses another
- * one, it tries them every nearCheckMs.
+ * one, it tries them every nearCheckMs. If it has left one during an election, it returns as soon as that
+ * member has a leader, because the next member may be in the region that has failed.
  *
  * A host name with several addresses counts as several members (addresses.ts).
  *
@@ -21,6 +22,7 @@
  * and members of another cluster. It uses a member without a leader only if
  * there is no other, because a leader may be elected soon.
  */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { LIMITS } from '../../../platform/limits.ts';
 import type { AddressFailure, ShardError } from '../../store.ts';
 import type { Endpoint } from '../../../platform/config/urls/address.ts';
@@ -50,6 +52,8 @@ import { within } from '../../../platform/clock.ts';
 const BACKOFF_MS_MIN = 50;
 /** Kept short, because after an outage all calls to the cluster wait for this pause. */
 const BACKOFF_MS_MAX = 250;
+/** How often a near member without a leader is asked whether it has one again. */
+const ELECTION_POLL_MS = 50;
 /** A call with less time left than this is not sent any more. */
 const SEND_MS_MIN = 20;
 
@@ -78,6 +82,8 @@ export class Channel {
   private readonly onAddressLost: ((address: Address | Endpoint) => void) | undefined;
   private session: Session | undefined;
   private opening: Promise<Session> | undefined;
+  /** Resolves if the near member that was left gets a new leader, and is then in use again. */
+  private election: Promise<Session | undefined> | undefined;
   private next = 0;
   private backoffMs = 0;
   private return: NodeJS.Timeout | undefined;
@@ -220,8 +226,10 @@ export class Channel {
   /** Connects, or waits for the attempt in progress. */
   private open(): Promise<Session> {
     if (this.closed) return Promise.reject(neverSent(`${this.access.shard}: closed`));
-    this.opening ??= this.connect().finally(() => (this.opening = undefined));
-    return this.opening;
+    const opening = (this.opening ??= this.connect().finally(() => (this.opening = undefined)));
+    return this.election === undefined
+      ? opening
+      : Promise.race([opening, this.election.then((near) => near ?? opening)]);
   }
 
   private async connect(): Promise<Session> {
@@ -232,12 +240,12 @@ export class Channel {
     const failures: AddressFailure[] = [];
     let leaderless: Session | undefined;
     for await (const address of addresses.ofAll(inTurn, this.connectMs, failures)) {
-      if (this.closed) break;
+      if (this.closed || this.session?.usable) break;
       try {
         const session = await this.openMember(address);
         if (session.hasLeader) {
           leaderless?.cut('another member has a leader');
-          return this.use(session);
+          return this.useUnlessConnected(session);
         }
         leaderless?.cut('not needed');
         leaderless = session;
@@ -247,7 +255,8 @@ export class Channel {
       }
     }
     this.failures = failures;
-    if (leaderless?.usable) return this.use(leaderless);
+    if (leaderless?.usable) return this.useUnlessConnected(leaderless);
+    if (this.session?.usable) return this.session;
     this.backoffMs = nextBackoffMs(this.backoffMs, BACKOFF_MS_MAX, BACKOFF_MS_MIN);
     throw noneReached(this.access.shard, failures);
   }
@@ -290,6 +299,13 @@ export class Channel {
       throw neverSent(detail, { address, reason: 'wrong_cluster' });
     }
     session.hasLeader = member.hasLeader;
+  }
+
+  /** The channel may have returned to a near member while it was looking for another. */
+  private useUnlessConnected(session: Session): Session {
+    if (!this.session?.usable) return this.use(session);
+    session.cut('not needed');
+    return this.session;
   }
 
   private use(session: Session): Session {
@@ -354,6 +370,20 @@ export class Channel {
     this.returnLater();
   }
 
+  /** Uses a near member again if it has no leader now, and gets one within nearCheckMs. Never rejects. */
+  private async returnAfterElection(address: Address): Promise<Session | undefined> {
+    const session = await this.openMember(address).catch(() => undefined);
+    if (session === undefined) return undefined;
+    const endsAt = performance.now() + LIMITS.nearCheckMs;
+    while (!session.hasLeader && session.usable && !this.closed && performance.now() < endsAt) {
+      await sleep(ELECTION_POLL_MS, undefined, { ref: false });
+      await this.check(session).catch(() => session.cut('this member does not serve'));
+      if (session.hasLeader && !this.closed) return this.use(session);
+    }
+    session.cut('not needed');
+    return undefined;
+  }
+
   private ended(session: Session): void {
     if (this.session !== session) return;
     this.session = undefined;
@@ -361,8 +391,11 @@ export class Channel {
   }
 
   private leave(address: Address): void {
+    const { near, endpoints } = this.access;
     this.next = this.indexOf(address) + 1;
     this.lost(address);
+    if (this.next <= near && near < endpoints.length && !this.closed)
+      this.election ??= this.returnAfterElection(address).finally(() => (this.election = undefined));
   }
 
   private indexOf(address: Address): number {
