@@ -8,6 +8,8 @@ import { LIMITS } from '../../platform/limits.ts';
 
 /** Fewer round trips may all have been slow by chance. */
 const SAMPLES_MIN = 8;
+/** Calls that take this long when a term begins have crossed regions. */
+const FAR_MS = 50;
 /** The weight of a new round trip in the typical one. */
 const SMOOTHING = 1 / 8;
 
@@ -33,6 +35,17 @@ export class Pace {
     return this.typicalMs / (this.currentDepth - 0.5);
   }
 
+  /**
+   * Uses the distance that a term has measured, until there are round trips. A successor has made none, and eight
+   * would take seconds between regions, just when many requests have waited.
+   */
+  termBegun(roundTripMs: number): void {
+    if (roundTripMs < FAR_MS || this.fastestMs !== Infinity) return;
+    this.fastestBeforeMs = roundTripMs;
+    this.typicalMs = roundTripMs;
+    this.currentDepth = depthFor(roundTripMs);
+  }
+
   /** Records a round trip that has succeeded. `now` is in monotonic ms. */
   record(tookMs: number, now: number): void {
     if (this.samples >= SAMPLES_MIN && now - this.windowSince >= LIMITS.pipelineWindowMs) {
@@ -47,7 +60,10 @@ export class Pace {
     const clippedMs = Math.min(tookMs, 2 * fastestMs);
     this.typicalMs = Math.max(fastestMs, this.typicalMs + SMOOTHING * (clippedMs - this.typicalMs));
     if (this.samples < SAMPLES_MIN && this.fastestBeforeMs === Infinity) return;
-    const steps = Math.floor(fastestMs / LIMITS.pipelineStepMs);
-    this.currentDepth = Math.max(1, Math.min(LIMITS.pipelineDepthMax, steps));
+    this.currentDepth = depthFor(fastestMs);
   }
+}
+
+function depthFor(fastestMs: number): number {
+  return Math.max(1, Math.min(LIMITS.pipelineDepthMax, Math.floor(fastestMs / LIMITS.pipelineStepMs)));
 }

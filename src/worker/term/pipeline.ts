@@ -58,6 +58,7 @@ export class Pipeline<T extends Trip> {
     this.clock = clock;
     this.pace = pace;
     this.owner = owner;
+    pace.termBegun(term.roundTripMs);
   }
 
   get oldest(): T | undefined {

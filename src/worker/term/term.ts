@@ -217,6 +217,11 @@ export class Term {
     return this.revision;
   }
 
+  /** How long a call to the store took when the term began. */
+  get roundTripMs(): number {
+    return decodeTermRecord(this.value).roundTripMs ?? 0;
+  }
+
   /** The next commit writes the new state. */
   setState(state: TermState): void {
     patchTermState(this.value, state);

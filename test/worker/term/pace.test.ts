@@ -26,6 +26,15 @@ it('does not judge by the first few round trips', () => {
   expect(pace.depth).toBe(1);
 });
 
+it('knows the depth between regions before the first round trip, and corrects it with that', () => {
+  const [near, far] = [new Pace(), new Pace()];
+  near.termBegun(30);
+  far.termBegun(140);
+  expect([near.depth, far.depth, far.spacingMs]).toEqual([1, 4, 40]);
+  far.record(2, 0);
+  expect(far.depth).toBe(1);
+});
+
 it('does not take a burst of load for distance, but follows a shard that has moved away', () => {
   const pace = new Pace();
   let now = record(pace, 1, 0, 1_000);
