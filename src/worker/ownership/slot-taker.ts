@@ -27,10 +27,10 @@ import { describeDamaged, type OnDamaged } from './takeover/starting-points.ts';
 import { type TakenSlotAt, type NewOwner, takeSlots } from './takeover/takeover.ts';
 
 /**
- * Concurrent transactions, each taking up to 63 slots, on a multi-region shard. If all were sent at once,
- * some would time out.
+ * Concurrent transactions, each taking up to 63 slots, on a multi-region shard. They cover the 512 slots of such
+ * a place in one round trip. If all 4,096 of a converted cluster were sent at once, some would time out.
  */
-const FAR_TXNS_AT_ONCE = 3;
+const FAR_TXNS_AT_ONCE = 9;
 
 export interface TakingShard
   extends StandbyShard, ShardWith<'currentTerm' | 'nextSeq' | 'ownedSlots' | 'serve'> {

@@ -7,6 +7,8 @@ const SUSPECTS = 'src/cluster/membership/peer.ts';
 const PARTIAL_TESTS = 'test/sim/partial-faults.test.ts';
 const MEMBERSHIP_TESTS = 'test/cluster/membership/membership.test.ts';
 const EVICTION_TESTS = 'test/worker/term/eviction/eviction.test.ts';
+const REGIONS_TESTS = 'test/worker/term/eviction/regions.test.ts';
+const REGION_FAULTS_TESTS = 'test/sim/region-faults.test.ts';
 const SUSPECTS_TESTS = 'test/cluster/membership/suspects.test.ts';
 
 export const EVICTION_MUTATIONS: readonly Mutation[] = [
@@ -51,8 +53,8 @@ export const EVICTION_MUTATIONS: readonly Mutation[] = [
   {
     name: 'half of the other processes count as a majority',
     file: EVICTION,
-    find: '2 * votes > voters.size',
-    replace: '2 * votes >= voters.size',
+    find: '2 * votes.length > voters.size',
+    replace: '2 * votes.length >= voters.size',
     tests: EVICTION_TESTS,
   },
   {
@@ -65,7 +67,7 @@ export const EVICTION_MUTATIONS: readonly Mutation[] = [
   {
     name: 'a suspicion that was rebutted is pursued again',
     file: 'src/worker/term/eviction/evictor.ts',
-    find: 'if (host.suspects.get(process) === eviction.cause) continue;',
+    find: 'if (cause === eviction.cause || (cause !== undefined && !this.actsOn(cause))) continue;',
     replace: '',
     tests: EVICTION_TESTS,
   },
@@ -152,5 +154,40 @@ export const EVICTION_MUTATIONS: readonly Mutation[] = [
     find: "this.cause !== 'unresponsive'",
     replace: 'true',
     tests: EVICTION_TESTS,
+  },
+  {
+    name: 'a region is evicted as soon as a process within a region would be',
+    file: EVICTION,
+    find: 'Math.max(rebutBy, this.outlastsLeaseAt(times))',
+    replace: 'rebutBy',
+    tests: REGION_FAULTS_TESTS,
+  },
+  {
+    name: 'a silent region keeps its slots until its leases expire',
+    file: 'src/worker/term/eviction/evictor.ts',
+    find: "cause === 'silent' || ",
+    replace: '',
+    tests: REGION_FAULTS_TESTS,
+  },
+  {
+    name: 'a refused connection proves a death from another region',
+    file: EVICTION,
+    find: ' && before[0].region === process.region',
+    replace: '',
+    tests: REGIONS_TESTS,
+  },
+  {
+    name: 'a vote counts although it was withdrawn after the count',
+    file: EVICTION,
+    find: 'compares.push(...counted.slice(0, LIMITS.txnOpsMax - compares.length));',
+    replace: '',
+    tests: REGIONS_TESTS,
+  },
+  {
+    name: 'a read that a near read has overtaken counts as evidence of an older copy',
+    file: 'src/worker/shard/view/shard-view.ts',
+    find: 'if (this.terms !== before) return false;',
+    replace: '',
+    tests: REGIONS_TESTS,
   },
 ];

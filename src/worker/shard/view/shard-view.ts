@@ -7,6 +7,9 @@
  *
  * Every commit rewrites a term key, so those keys are polled instead of watched. Only the first worker of a
  * process does that. The views of the others get their data from its feed (feed.ts).
+ *
+ * A read that crosses regions takes up to 0.3 s, and may wait as long for the one before it. So after an
+ * eviction, the view also reads the terms from a member in its own region, and the takeover begins at once.
  */
 import type { Clock } from '../../../platform/clock.ts';
 import { LIMITS } from '../../../platform/limits.ts';
@@ -16,7 +19,7 @@ import { oneAtATime } from '../contract.ts';
 import { type FeedMessage, FeedReceiver, type FeedSender } from './feed.ts';
 import { Pause } from './pause.ts';
 import { SlotView, type SlotViewListener } from './slot-view.ts';
-import { NO_TERMS, readTermChanges, type SeenTerms } from './term-changes.ts';
+import { NO_TERMS, readTermChanges, readTermsAt, type SeenTerms } from './term-changes.ts';
 
 /** Controls one run of `follow`, and receives its results. */
 export interface ViewObserver {
@@ -26,7 +29,7 @@ export interface ViewObserver {
   pollMs(): number;
   /** Called just before this view sends a read of the terms. */
   beforeRead?(): void;
-  /** Decides whether terms from the feed are used. If not, the view reads them itself. */
+  /** Decides whether terms from the feed or from a near member are used. If not, the view reads them itself. */
   isPlausible?(terms: SeenTerms): boolean;
   /** Called before the terms are passed on. Resolves to false if they must not be acted on. */
   accept(terms: SeenTerms): Promise<boolean>;
@@ -44,6 +47,7 @@ export class ShardView {
   private readonly clock: Clock;
   private readonly pause: Pause;
   private readonly alone = oneAtATime('ShardView.follow');
+  private observer: ViewObserver | undefined;
   private sender: FeedSender | undefined;
   private receiver: FeedReceiver | undefined;
   private refreshedAt = -Infinity;
@@ -91,6 +95,7 @@ export class ShardView {
 
   private async run(observer: ViewObserver, sender?: FeedSender): Promise<void> {
     const receiver = new FeedReceiver(this.slots, this.clock);
+    this.observer = observer;
     this.sender = sender;
     this.receiver = receiver;
     this.refreshedAt = -Infinity;
@@ -103,6 +108,7 @@ export class ShardView {
     }
     sender?.sendDoubt();
     receiver.leave();
+    this.observer = undefined;
     this.sender = undefined;
     this.receiver = undefined;
   }
@@ -164,7 +170,8 @@ export class ShardView {
 
   private async readTerms(observer: ViewObserver, receiver: FeedReceiver): Promise<boolean> {
     const { store, clock, sender } = this;
-    const known = this.mustRead === 'all' ? NO_TERMS : this.terms;
+    const before = this.terms;
+    const known = this.mustRead === 'all' ? NO_TERMS : before;
     this.mustRead = undefined;
     const sentAt = clock.now();
     // A store that is always slow, because it is far away or overloaded, must not get more reads for that.
@@ -172,6 +179,8 @@ export class ShardView {
     const slow = sender && clock.after(stallMs, () => this.probeConnections());
     observer.beforeRead?.();
     const { terms, changes } = await readTermChanges(store, known).finally(() => slow?.cancel());
+    // A read from a near member has overtaken this one, whose result could look like an older copy.
+    if (this.terms !== before) return false;
     this.terms = terms;
     this.readAt = sentAt;
     this.lastReadMs = clock.now() - sentAt;
@@ -179,6 +188,23 @@ export class ShardView {
     if (!(await observer.accept(terms))) return false;
     sender?.sendTerms(terms, changes, this.slots.revision, observer.pollMs());
     return true;
+  }
+
+  /** Only a shortcut: the next refresh reads the terms anyway. @param revision that of an eviction */
+  private async readNearTerms(revision: number): Promise<void> {
+    const { observer, sender, slots } = this;
+    const reader = this.store.readerFrom?.(revision);
+    if (reader === undefined || observer?.isPlausible === undefined) return;
+    // If the member has failed, that refresh reports it.
+    const read = await readTermsAt(reader, revision).catch(() => undefined);
+    if (read === undefined || observer !== this.observer || !observer.isWanted()) return;
+    const { terms, changes } = read;
+    if (revision <= this.terms.revision || slots.isFed || slots.isStale || !observer.isPlausible(terms))
+      return;
+    this.terms = terms;
+    if (!(await observer.accept(terms))) return;
+    sender?.sendTerms(terms, changes, slots.revision, observer.pollMs());
+    observer.refreshed(terms);
   }
 
   private failed(observer: ViewObserver, error: unknown): void {
@@ -202,6 +228,8 @@ export class ShardView {
           : key.startsWith(EVICTED_PREFIX);
       // A read of the changes would only show that some term is missing.
       if (endsTerm) this.mustRead = 'all';
+      if (endsTerm && value !== undefined)
+        this.readNearTerms(modRevision).catch((error: unknown) => this.observer?.failed(error));
       if (endsTerm || (isBegunKey && value !== undefined)) this.wake();
     }
   }

@@ -8,7 +8,13 @@
  */
 import { LIMITS } from '../../../platform/limits.ts';
 import { decodeTermRecord, TERM_PREFIX, termKey, type TermRecord } from '../../../storage/slots/records.ts';
-import { eachChangedAfter, type KeyValue, prefixEnd, type ShardStore } from '../../../storage/store.ts';
+import {
+  eachChangedAfter,
+  type KeyValue,
+  prefixEnd,
+  type Reader,
+  type ShardStore,
+} from '../../../storage/store.ts';
 
 export interface SeenTerms {
   readonly living: Map<string, TermRecord>;
@@ -48,6 +54,20 @@ export async function readTermChanges(
   const changes = known.living.size === 0 ? await readAll(store) : await readSince(store, known);
   const terms = changes && withChanges(known, changes);
   return changes && terms ? { terms, changes } : readTermChanges(store, NO_TERMS);
+}
+
+/**
+ * Reads the terms from a reader that shows `revision`. Returns undefined if they don't fit into one page.
+ * @throws ShardError
+ */
+export async function readTermsAt(
+  reader: Reader,
+  revision: number,
+): Promise<{ terms: SeenTerms; changes: TermChanges } | undefined> {
+  const limit = LIMITS.changedTermsMax;
+  const { entries, more } = await reader.range(TERM_PREFIX, prefixEnd(TERM_PREFIX), { limit });
+  const changes = { after: 0, revision, written: entries.map(decode), total: entries.length };
+  return more ? undefined : { terms: withChanges(NO_TERMS, changes)!, changes };
 }
 
 /**

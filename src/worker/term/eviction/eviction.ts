@@ -17,7 +17,11 @@
  * which its term records give.
  * A process that has outlived an eviction for a lost address gets as long as a silent one in all.
  *
- * The evicting transaction requires the evictor's own vote, and deletes the suspect's vote against the
+ * Links between regions pause for seconds. So in a shard that spans regions, the suspect must also have been
+ * silent for as long as its lease lasts, unless a process in its own region has seen it leave its address.
+ * Votes are cast and counted during that time, because each call to such a shard crosses regions.
+ *
+ * The evicting transaction requires the counted votes, and deletes the suspect's vote against the
  * evictor. So if two processes suspect each other, at most one of them is evicted.
  */
 import { sleep } from '../../../platform/clock.ts';
@@ -33,8 +37,9 @@ import {
   voteKey,
   votePrefix,
 } from '../../../storage/slots/records.ts';
-import { type Change, eachEntry, prefixEnd } from '../../../storage/store.ts';
+import { type Change, type Compare, eachEntry, prefixEnd } from '../../../storage/store.ts';
 import type { WorkerWith } from '../../shard/dependencies.ts';
+import { Pause } from '../../shard/view/pause.ts';
 import { readTerms } from '../../shard/view/term-changes.ts';
 import type { ShardWith } from '../shard-with.ts';
 import type { Term } from '../term.ts';
@@ -42,7 +47,7 @@ import type { Term } from '../term.ts';
 /** How long the record of an eviction is kept for the evicted process to read. */
 const EVICTION_RECORD_MS = 60_000;
 
-type Shard = ShardWith<'store' | 'report' | 'currentTerm'>;
+type Shard = ShardWith<'store' | 'regions' | 'report' | 'currentTerm'>;
 type Host = WorkerWith<'clock' | 'process'>;
 
 interface SeenTerm extends TermRecord {
@@ -81,6 +86,7 @@ export class Eviction {
   readonly cause: EvictionCause;
   private readonly wasPresumedDead: boolean;
   private readonly voteKey: string;
+  private readonly pause: Pause;
   private readonly beganAt: number;
   private endsAt: number;
   /** Ids of the terms that the suspect had at first. */
@@ -99,12 +105,15 @@ export class Eviction {
     this.cause = cause;
     this.wasPresumedDead = wasPresumedDead;
     this.voteKey = voteKey(suspect, host.process.id);
+    this.pause = new Pause(host.clock);
     this.beganAt = host.clock.now();
     this.endsAt = this.beganAt + LIMITS.evictionMsMax;
   }
 
+  /** Withdraws the vote without delay, so that it no longer counts for other evictors. */
   cancel(): void {
     this.endsAt = -Infinity;
+    this.pause.end();
   }
 
   /** Never rejects. If the attempt fails, the leases still end the terms of a dead process. */
@@ -134,40 +143,58 @@ export class Eviction {
   private async challenge(): Promise<boolean> {
     const { clock, process } = this.host;
     const before = this.termsOfSuspect(await this.readLiving());
-    // From another region, a failure of the network can't be told from a failure of the process.
-    if (before.length === 0 || before[0].region !== process.region) return true;
+    if (before.length === 0 || !this.isOpen) return true;
     this.suspectTerms ??= before.map(({ id }) => id);
     // A stopping process closes its port on purpose, and its successor may already use that port.
     const isStopping = before.some(({ state }) => state === 'leaving');
-    const needsMajority = !hasLeftAddress(this.cause) || isStopping;
-    if (!this.isOpen) return true;
+    // From another region, a refused connection may be a fault of the network.
+    const isGone = hasLeftAddress(this.cause) && before[0].region === process.region;
+    const needsMajority = !isGone || isStopping;
     const times = longestFailureTimes([process, ...before]);
     this.endsAt = this.beganAt + LIMITS.evictionMsMax + VOTES_MAX * times.extraMs;
     const voteMs = await this.vote();
     // A slow store, or a busy machine, also delays the suspect's watch and its commit.
     const roundTripMs = Math.min(LIMITS.commitTimeoutMs, ...before.map((term) => term.roundTripMs ?? 0));
     const delayMs = Math.max(2 * voteMs, REBUTTAL_ROUND_TRIPS * roundTripMs);
-    const grace = sleep(clock, this.mayRebut ? this.graceMs(isStopping, times) + delayMs : 0);
+    const rebutBy = clock.now() + (this.mayRebut ? this.graceMs(isGone, isStopping, times) + delayMs : 0);
+    const dueAt = isGone ? rebutBy : Math.max(rebutBy, this.outlastsLeaseAt(times));
     const recordMs = EVICTION_RECORD_MS + VOTES_MAX * times.extraMs;
     this.recordLease ??= await this.shard.store.grantLease(recordMs);
-    await grace;
-    for (; this.isOpen; await sleep(clock, POLL_MS)) {
-      const living = await this.readLiving();
+    // The reads end by the time that the eviction is due. Its transaction fails if they are outdated.
+    for (await this.waitUntil(dueAt - 2 * voteMs); this.isOpen; await sleep(clock, POLL_MS)) {
+      const [living, cast] = await Promise.all([this.readLiving(), needsMajority ? this.readVotes() : []]);
       const terms = this.termsOfSuspect(living);
       if (terms.length === 0 || !living.some(({ id }) => id === this.term.id)) return true;
       const wroteAt = this.mayRebut ? Math.max(...terms.map(({ modRevision }) => modRevision)) : 0;
       const hasNewTerm = terms.some(({ id }) => !this.suspectTerms!.includes(id));
       if (hasNewTerm || wroteAt > this.votedAt) return this.rebutted(hasNewTerm);
-      if (!needsMajority || (await this.hasMajority(living, wroteAt)))
-        return this.evict(terms, this.recordLease);
+      const votes = needsMajority ? this.majorityAmong(cast, living, wroteAt) : [];
+      if (votes === undefined) continue;
+      await this.waitUntil(dueAt);
+      return this.evict(terms, votes, this.recordLease);
     }
     return true;
   }
 
-  private graceMs(isStopping: boolean, { silenceMs, graceMs }: FailureTimes): number {
-    // The front has waited only for as long as this process's own setting says.
-    if (!hasLeftAddress(this.cause))
-      return silenceMs + graceMs - failureTimes(this.host.process.failureTimeoutMs).silenceMs;
+  /** When the suspect will have been silent for as long as its lease lasts, if the shard spans regions. */
+  private outlastsLeaseAt({ leaseMs }: FailureTimes): number {
+    if (this.shard.regions.length <= 1) return -Infinity;
+    const silentMs = this.cause === 'silent' ? this.ownSilenceMs : 0;
+    return this.beganAt - silentMs + leaseMs;
+  }
+
+  /** How long the front has waited before it reported a silent suspect. Only its own setting decides that. */
+  private get ownSilenceMs(): number {
+    return failureTimes(this.host.process.failureTimeoutMs).silenceMs;
+  }
+
+  private async waitUntil(at: number): Promise<void> {
+    const waitMs = at - this.host.clock.now();
+    if (this.isOpen && waitMs > 0) await this.pause.wait(waitMs);
+  }
+
+  private graceMs(isGone: boolean, isStopping: boolean, { silenceMs, graceMs }: FailureTimes): number {
+    if (!isGone) return silenceMs + graceMs - this.ownSilenceMs;
     return isStopping || this.wasPresumedDead ? silenceMs + graceMs : LIMITS.goneGraceMs;
   }
 
@@ -192,20 +219,32 @@ export class Eviction {
     return true;
   }
 
-  /** Versions before 0.3.0 don't vote, but they count as processes. */
-  private async hasMajority(living: readonly SeenTerm[], wroteAt: number): Promise<boolean> {
-    const voters = new Set(living.map(({ process }) => process));
-    voters.delete(this.suspect);
-    const prefix = votePrefix(this.suspect);
-    let votes = 0;
-    await eachEntry(this.shard.store, prefix, {}, ({ key, modRevision }) => {
-      if (modRevision > wroteAt && voters.has(key.slice(prefix.length))) votes++;
+  private async readVotes(): Promise<Compare[]> {
+    const votes: Compare[] = [];
+    await eachEntry(this.shard.store, votePrefix(this.suspect), {}, ({ key, modRevision }) => {
+      votes.push({ key, modRevision });
     });
-    return 2 * votes > voters.size;
+    return votes;
   }
 
-  /** Returns false if a term key or this process's vote has changed since it was read. */
-  private async evict(all: readonly SeenTerm[], lease: string): Promise<boolean> {
+  /** Returns the votes that count, if they are a majority. Versions that don't vote count as processes. */
+  private majorityAmong(
+    cast: readonly Compare[],
+    living: readonly SeenTerm[],
+    wroteAt: number,
+  ): Compare[] | undefined {
+    const others = living.filter(({ process }) => process !== this.suspect);
+    const voters = new Set(others.map(({ process }) => voteKey(this.suspect, process)));
+    const votes = cast.filter(({ key, modRevision }) => modRevision > wroteAt && voters.has(key));
+    return 2 * votes.length > voters.size ? votes : undefined;
+  }
+
+  /** Returns false if a term key or a vote has changed since it was read. */
+  private async evict(
+    all: readonly SeenTerm[],
+    counted: readonly Compare[],
+    lease: string,
+  ): Promise<boolean> {
     const { store, report } = this.shard;
     const { suspect, cause } = this;
     const { id: evictor, address } = this.host.process;
@@ -227,6 +266,8 @@ export class Eviction {
       ? terms.map(({ id, modRevision }) => ({ key: termKey(id), modRevision }))
       : [];
     const compares = [{ key: this.voteKey, modRevision: this.votedAt }, ...unchanged];
+    // In a very large cluster, not all votes fit.
+    compares.push(...counted.slice(0, LIMITS.txnOpsMax - compares.length));
     const { succeeded } = await store.txn({ compares, changes });
     if (succeeded) report.evicted(cause, { process: suspect, address: terms[0].address, terms: ids });
     return succeeded;

@@ -34,20 +34,26 @@ export class Evictor {
   update(): void {
     const { shard, host, attempts } = this;
     for (const [process, eviction] of attempts) {
-      if (host.suspects.get(process) === eviction.cause) continue;
+      const cause = host.suspects.get(process);
+      // The front goes on to blame a silent process of its region as unresponsive, which must not end the attempt.
+      if (cause === eviction.cause || (cause !== undefined && !this.actsOn(cause))) continue;
       eviction.cancel();
       attempts.delete(process);
     }
     const term = shard.currentTerm;
     if (term === undefined || this.stopped || !shard.store.engine.isShared) return;
     for (const [process, cause] of host.suspects) {
-      // Links between regions often pause for a second, and a takeover there takes longer than that.
-      if (attempts.has(process) || (!hasLeftAddress(cause) && shard.regions.length > 1)) continue;
+      if (attempts.has(process) || !this.actsOn(cause)) continue;
       const wasPresumedDead = this.presumedDead.has(process);
       const eviction = new Eviction(shard, host, term, { suspect: process, cause, wasPresumedDead });
       attempts.set(process, eviction);
       void eviction.run();
     }
+  }
+
+  /** In a shard that spans regions, only a process that seems dead is evicted, and none that is merely slow. */
+  private actsOn(cause: EvictionCause): boolean {
+    return this.shard.regions.length <= 1 || cause === 'silent' || hasLeftAddress(cause);
   }
 
   /** Ignores every key but the records of evictions. */

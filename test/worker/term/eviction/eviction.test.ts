@@ -306,20 +306,3 @@ describe('a wrong suspicion', () => {
     expect(Math.max(...staleForMs)).toBeLessThan(LIMITS.cachedAgeMsMax);
   });
 });
-
-describe('in a shard over several regions', () => {
-  it.each([
-    ['silence is no reason to evict', 'silent', undefined, false],
-    ['a refused connection is none from another region', 'connection_refused', 'far', false],
-    ['a refused connection is one within the region', 'connection_refused', undefined, true],
-  ] as const)('%s', async (_title, cause, region, isEvicted) => {
-    const { rig, workers } = await WorkerRig.resolved('a', 'b');
-    const [a, { worker }] = workers;
-    rig.scheduler.pause(a.domain);
-    Object.assign(worker.host.process, { region });
-    Object.assign(worker.shards[0], { regions: ['near', 'far'] });
-    worker.setSuspects(new Map([['a', cause]]));
-    await rig.run(2 * DECIDED_MS);
-    expect(a.term === '').toBe(isEvicted);
-  });
-});
