@@ -135,6 +135,10 @@ export class Eviction {
     return this.shard.currentTerm === this.term && this.host.clock.now() < this.endsAt;
   }
 
+  private get spansRegions(): boolean {
+    return this.shard.regions.length > 1;
+  }
+
   private get mayRebut(): boolean {
     return this.cause !== 'unresponsive';
   }
@@ -160,15 +164,21 @@ export class Eviction {
     const dueAt = isGone ? rebutBy : Math.max(rebutBy, this.outlastsLeaseAt(times));
     const recordMs = EVICTION_RECORD_MS + VOTES_MAX * times.extraMs;
     this.recordLease ??= await this.shard.store.grantLease(recordMs);
-    // The reads end by the time that the eviction is due. Its transaction fails if they are outdated.
-    for (await this.waitUntil(dueAt - 2 * voteMs); this.isOpen; await sleep(clock, POLL_MS)) {
-      const [living, cast] = await Promise.all([this.readLiving(), needsMajority ? this.readVotes() : []]);
+    // Between regions, the reads end by the time that the eviction is due. It fails if they are outdated.
+    await this.waitUntil(this.spansRegions ? dueAt - 2 * voteMs : dueAt);
+    for (; this.isOpen; await sleep(clock, POLL_MS)) {
+      const [living, cast] = await Promise.all([
+        this.readLiving(),
+        this.spansRegions ? this.readVotes() : undefined,
+      ]);
       const terms = this.termsOfSuspect(living);
       if (terms.length === 0 || !living.some(({ id }) => id === this.term.id)) return true;
       const wroteAt = this.mayRebut ? Math.max(...terms.map(({ modRevision }) => modRevision)) : 0;
       const hasNewTerm = terms.some(({ id }) => !this.suspectTerms!.includes(id));
       if (hasNewTerm || wroteAt > this.votedAt) return this.rebutted(hasNewTerm);
-      const votes = needsMajority ? this.majorityAmong(cast, living, wroteAt) : [];
+      const votes = needsMajority
+        ? this.majorityAmong(cast ?? (await this.readVotes()), living, wroteAt)
+        : [];
       if (votes === undefined) continue;
       await this.waitUntil(dueAt);
       return this.evict(terms, votes, this.recordLease);
@@ -178,7 +188,7 @@ export class Eviction {
 
   /** When the suspect will have been silent for as long as its lease lasts, if the shard spans regions. */
   private outlastsLeaseAt({ leaseMs }: FailureTimes): number {
-    if (this.shard.regions.length <= 1) return -Infinity;
+    if (!this.spansRegions) return -Infinity;
     const silentMs = this.cause === 'silent' ? this.ownSilenceMs : 0;
     return this.beganAt - silentMs + leaseMs;
   }
