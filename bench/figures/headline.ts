@@ -89,7 +89,7 @@ function regionLoss({ figures } = readResult('region-loss')): string {
   const losses = ['10 s', '15 s'].flatMap((ttl) => {
     const runs = valuesOf(new RegExp(`^home region lost: lost of \\d+ global locks of ${ttl}`));
     const hit = runs.filter((lost) => lost > 0);
-    return runs.length === 0 ? [] : `TTLs of ${ttl} ran out in ${hit.length} of ${runs.length} runs`;
+    return runs.length === 0 ? [] : `${hit.length} of ${runs.length} runs lost ${ttl} locks`;
   });
   const pause = `${roughly(median(pauses))} s, at most ${roughly(Math.max(...pauses))} s`;
   return [`global locks pause for ${pause}`, ...losses].join('; ');

@@ -11,6 +11,8 @@ export interface Pause {
 }
 
 const PAUSE_PARTS: readonly PartName[] = ['failover', 'loaded'];
+/** How the figures of each fault begin. */
+const HOME_FAULTS = { 'is killed': 'home region lost', 'is cut off': 'home region isolated' };
 /** What 99.99 % leaves of 30 days. */
 const DOWNTIME_MS = 30 * 86_400_000 * 0.0001;
 
@@ -37,15 +39,33 @@ export function rollouts(result = readResult('rollouts')): string[] {
   ];
 }
 
-export function regionLoss(result: Result<'region-loss'>): string[] {
-  // JSON stores the Infinity of a figure without an objective as null.
-  const lines = result.figures
-    .filter(({ unit, max }) => unit === 's' && Number.isFinite(max))
-    .map(({ what, value }) => `- ${what}: ${digits(value)} s`);
+export function regionLoss(home: Result<'region-loss'>): string[] {
+  const other = readResult('other-region-loss');
+  const rows = Object.entries(HOME_FAULTS).map(([name, fault]) => {
+    const figures = home.figures.filter(({ what }) => what.startsWith(`${fault}:`));
+    const times = figures
+      .filter(({ what }) => what.endsWith('slots served'))
+      .map(({ value }) => 1_000 * value);
+    // Every run has the same figures.
+    const perRun = figures.length / home.runs;
+    const runsThatLost = (kind: RegExp): string => {
+      const runs = figures.flatMap(({ what, value }, i) =>
+        value > 0 && kind.test(what) ? Math.floor(i / perRun) : [],
+      );
+      return `${new Set(runs).size} of ${home.runs}`;
+    };
+    const kinds = [/(locks|\d sessions) of 10 s/, /wide sessions of 10 s/, / of 15 s/];
+    return [name, withRange(median(times), times), ...kinds.map(runsThatLost)];
+  });
   return [
-    'When all servers in one of three simulated [regions](../operating/regions.md) are killed, the pause of global locks depends on whether it was their home region:',
-    lines.join('\n'),
-    source(result),
+    'One of three simulated [regions](../operating/regions.md) fails, while clients in the other two hold locks and sessions. ' +
+      `If it is not the home of the global locks, they pause for ${digits(other.figures[0].value)} s. ` +
+      'Otherwise the pause is longer, and these runs lost something, by its TTL:',
+    table(
+      'the home region | pause in ms | a lock or small session, 10 s | a session of 20 locks, 10 s | anything, 15 s',
+      rows,
+    ),
+    source(home, other),
   ];
 }
 
