@@ -48,7 +48,7 @@ export interface TakingHost extends WorkerWith<'clock' | 'requestTimeoutMs'> {
 
 type Living = ReadonlyMap<string, TermRecord>;
 
-const TAKEOVER_EFFECT = 'slots are not taken or loaded, so their locks are unavailable';
+const TAKEOVER_CONSEQUENCE = 'slots are not taken or loaded, so their locks are unavailable';
 
 export class SlotTaker {
   readonly copies: Copies;
@@ -72,7 +72,7 @@ export class SlotTaker {
     this.view = view;
     this.copies = new Copies(shard, { ...host.dependencies, budget: host.budget }, view);
     this.arrival = new Arrival(host.clock);
-    this.health = new TaskHealth('takeover', TAKEOVER_EFFECT, host.clock, shard.report);
+    this.health = new TaskHealth('takeover', TAKEOVER_CONSEQUENCE, host.clock, shard.report);
   }
 
   get isDue(): boolean {
@@ -243,7 +243,7 @@ export class SlotTaker {
     if (!this.isCurrent(term)) for (const { slot } of this.stopped ? [] : step) slot.dispose();
     else if (step.length > 0) {
       this.shard.serve(step.map(toOwnedSlot));
-      this.copies.standby?.yieldMemory();
+      this.copies.standby?.dropIfShortOfMemory();
     }
     return this.isCurrent(term);
   }

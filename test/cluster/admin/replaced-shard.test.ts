@@ -101,10 +101,10 @@ it.each([
   ['was removed', 's0', []],
   ['was replaced', 's0', [REPLACED]],
   ['is still there', 's1', [FIRST]],
-])('a slot that left a restored shard for one that %s belongs to %s', async (_, home, plans) => {
+])('a slot that left a restored shard for one that %s belongs to %s', async (_, shard, plans) => {
   const restored = await storeOf('s0');
   const move = { epoch: 2, shard: 's1', term: 'a', checkpoint: null, pending: false };
   await put(restored, movedKey(3), encodeRecord(move));
   const others = await Promise.all(plans.map((plan) => storeOf('s1', plan)));
-  expect(await locateRestoredSlots(restored, others, [3])).toMatchObject([{ home }]);
+  expect(await locateRestoredSlots(restored, others, [3])).toMatchObject([{ shard }]);
 });

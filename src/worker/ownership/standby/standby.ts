@@ -94,7 +94,7 @@ export class Standby {
     // A takeover changes who follows whom, and new copies must not compete with it.
     if ([...this.living.keys()].some((term) => !living.has(term))) this.rest(LIMITS.standbyQuietMs);
     this.living = living;
-    this.yieldMemory();
+    this.dropIfShortOfMemory();
     this.report();
     if (!this.isFollowing) void this.follow(living);
   }
@@ -114,7 +114,7 @@ export class Standby {
   }
 
   /** Drops all copies if the process is short of memory, because the slots that it serves come first. */
-  yieldMemory(): void {
+  dropIfShortOfMemory(): void {
     if (!this.hasFollowed || (this.usedMemoryShare() ?? 0) < LIMITS.standbyDropMemoryShare) return;
     const followers = [...this.followers.values()].filter(({ copy }) => copy.slots.size > 0);
     if (followers.length === 0) return;

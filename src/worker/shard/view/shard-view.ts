@@ -79,8 +79,8 @@ export class ShardView {
     return this.cachedOwners;
   }
 
-  /** Whether there are slots that a living term is about to claim. */
-  get awaitsClaims(): boolean {
+  /** Whether there are slots that a living term is about to take. */
+  get hasSlotsToTake(): boolean {
     const { living } = this.terms;
     return living.size > 0 && [...this.owners].some((owner) => !living.has(owner));
   }
@@ -131,7 +131,7 @@ export class ShardView {
 
   /**
    * Makes the fed workers use their idle connections. If a member of the store has failed, they then leave
-   * it before a claim or a commit has to wait for it.
+   * it before a takeover or a commit has to wait for it.
    */
   probeConnections(): void {
     this.sender?.sendDoubt();
@@ -154,8 +154,8 @@ export class ShardView {
     receiver.leaveIfSilent();
     if (!(await this.refreshTerms(observer, receiver))) return;
     slots.storeIsAt(this.terms.revision);
-    // The watch may use a member that failed together with the owner, and then doesn't show the claims.
-    if (!slots.isFed && slots.silentMs > LIMITS.recordPollOrphanedMs && this.awaitsClaims) slots.distrust();
+    // The watch may use a member that failed together with the owner, and then doesn't show who takes the slots.
+    if (!slots.isFed && slots.silentMs > LIMITS.recordPollOrphanedMs && this.hasSlotsToTake) slots.distrust();
     if (slots.isStale) await slots.read();
     if (observer.isWanted()) observer.refreshed(this.terms);
   }
