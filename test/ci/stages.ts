@@ -84,6 +84,7 @@ export const STAGES: readonly Stage[] = [
     groups: ['heavy', 'package'],
     paths: [
       'audit/live/archive.audit',
+      'audit/live/query-cost.audit',
       'audit/live/releases.audit',
       'audit/live/stores.audit',
       'doctor/archive.audit',

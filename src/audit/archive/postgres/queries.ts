@@ -35,14 +35,25 @@ const SLACK = `interval '${LIMITS.sinkProgressSlackMs} milliseconds'`;
 const IN_RANGE = `time >= coalesce($2::timestamptz, '-infinity') AND time <= coalesce($3::timestamptz, 'infinity')`;
 const OF_NAMESPACE = 'namespace IS NOT DISTINCT FROM $1';
 
+/**
+ * The planner doesn't know that a caller may stop after a few events, so it would read and sort all of them. With
+ * this, it merges the branches of a union in the order of their indexes, if each branch has that order too.
+ * A sort that it can't avoid then looks so expensive that it would be compiled first.
+ */
+const IN_INDEX_ORDER = 'SET LOCAL enable_sort = off; SET LOCAL jit = off';
+const BY_NUMBER = 'ORDER BY number DESC, place DESC';
+const BY_TIME = 'ORDER BY time DESC, number DESC, place DESC';
+
 /** Gaps and moves concern every lock of their slot. */
 const OF_LOCK = `
-  SELECT event, number, place FROM ${EVENTS}
+  (SELECT event, number, place FROM ${EVENTS}
     WHERE lock = $4 AND slot = $5 AND cluster = $6 AND number <= $7 AND ${OF_NAMESPACE} AND ${IN_RANGE}
+    ${BY_NUMBER})
   UNION ALL
-  SELECT event, number, place FROM ${EVENTS}
+  (SELECT event, number, place FROM ${EVENTS}
     WHERE lock = '' AND slot = $5 AND cluster = $6 AND number <= $7 AND kind IN ('gap', 'moved') AND ${IN_RANGE}
-  ORDER BY number DESC, place DESC`;
+    ${BY_NUMBER})
+  ${BY_NUMBER}`;
 
 /** Merges the clusters by time. Clocks differ, so an event counts as no earlier than its predecessors. */
 const OF_LOCK_IN_CLUSTERS = `
@@ -52,11 +63,11 @@ const OF_LOCK_IN_CLUSTERS = `
 
 const IN_SCOPE = `${OF_NAMESPACE} AND ${IN_RANGE} AND ($5::text IS NULL OR cluster = $5)`;
 const OF_PRINCIPAL = `
-  SELECT event, time, number, place FROM ${EVENTS} WHERE principal = $4 AND ${IN_SCOPE}
+  (SELECT event, time, number, place FROM ${EVENTS} WHERE principal = $4 AND ${IN_SCOPE} ${BY_TIME})
   UNION ALL
-  SELECT event, time, number, place FROM ${EVENTS}
-    WHERE forced_by = $4 AND principal IS DISTINCT FROM $4 AND ${IN_SCOPE}
-  ORDER BY time DESC, number DESC, place DESC`;
+  (SELECT event, time, number, place FROM ${EVENTS}
+    WHERE forced_by = $4 AND principal IS DISTINCT FROM $4 AND ${IN_SCOPE} ${BY_TIME})
+  ${BY_TIME}`;
 
 /** Steps from cluster to cluster in the index, where GROUP BY would read every event. The last row is null. */
 const CLUSTERS = `
@@ -98,8 +109,10 @@ export async function* eventsOfLock(
   const { lastNumber = Number.MAX_SAFE_INTEGER } = range;
   const slots = locations.map(({ slot }) => slot);
   const clusters = locations.map(({ cluster }) => cluster);
+  // The index of a lock's events isn't ordered by time, so it can't tell where a range begins.
+  const settings = range.from === undefined ? IN_INDEX_ORDER : '';
   if (locations.length === 1)
-    yield* read(database, OF_LOCK, range, [lock, slots[0], clusters[0], lastNumber]);
+    yield* read(database, OF_LOCK, range, [lock, slots[0], clusters[0], lastNumber], settings);
   else if (locations.length > 1) yield* read(database, OF_LOCK_IN_CLUSTERS, range, [lock, slots, clusters]);
 }
 
@@ -117,7 +130,7 @@ export function eventsOfPrincipal(
   principal: string,
   range: Range,
 ): AsyncGenerator<string> {
-  return read(database, OF_PRINCIPAL, range, [principal, range.cluster]);
+  return read(database, OF_PRINCIPAL, range, [principal, range.cluster], IN_INDEX_ORDER);
 }
 
 /** An event and the columns that queries select it by. */
@@ -210,16 +223,17 @@ export async function beginsSince(database: Database, location: Location, day: s
 
 /** Finds the clusters that have events of the lock at any time, the most recent one first. */
 export function locate(database: Database, lock: string, { namespace, cluster }: Range): Promise<Location[]> {
-  return allRows<Location>(database, LOCATIONS, [namespace, lock, cluster]);
+  return allRows<Location>(database, LOCATIONS, [namespace, lock, cluster], IN_INDEX_ORDER);
 }
 
 async function allRows<Row extends object>(
   database: Database,
   query: string,
   values: readonly unknown[],
+  settings = '',
 ): Promise<Row[]> {
   const rows: Row[] = [];
-  for await (const row of rowsOf<Row>(database, query, values)) rows.push(row);
+  for await (const row of rowsOf<Row>(database, query, values, settings)) rows.push(row);
   return rows;
 }
 
@@ -228,9 +242,10 @@ async function* read(
   query: string,
   { namespace, from, to }: Range,
   about: readonly unknown[],
+  settings = '',
 ): AsyncGenerator<string> {
   const values = [namespace, from, to, ...about];
-  for await (const { event } of rowsOf<{ event: string }>(database, query, values)) yield event;
+  for await (const { event } of rowsOf<{ event: string }>(database, query, values, settings)) yield event;
 }
 
 /** Fetches pages lazily, as the caller consumes rows. */
@@ -238,11 +253,12 @@ async function* rowsOf<Row extends object>(
   database: Database,
   query: string,
   values: readonly unknown[],
+  settings = '',
 ): AsyncGenerator<Row> {
   const client = await database.borrow();
   try {
     // No timeout, because a user is waiting for the query and can interrupt it.
-    await client.query(begin('READ ONLY', 0));
+    await client.query(`${begin('READ ONLY', 0)}; ${settings}`);
     await client.query(`DECLARE found NO SCROLL CURSOR FOR ${query}`, [...values]);
     for (;;) {
       const { rows } = await client.query<Row>(`FETCH ${PAGE} FROM found`);
