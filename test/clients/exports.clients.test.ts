@@ -15,6 +15,9 @@ const LIST_JAVASCRIPT = `
     }
   }`;
 
+/** No program can name the unexported type that an option changes. */
+const PRIVATE_ARGUMENT = /(?<=^type \w+Option )func\(\*[a-z]\w*\)/;
+
 let release: string;
 beforeAll(async () => void (release = (await provideRelease(LATEST_RELEASE)).path));
 
@@ -43,7 +46,8 @@ test.skipIf(goMissing)('Go, where a new field breaks unkeyed literals', async ()
     return page
       .replaceAll(/\/\/(?! Has unexported).*/g, '')
       .match(/^type \w+ struct \{[^]*?^\}|^(func|type|const|var) .*|^\tErr\w+/gm)!
-      .map((one) => one.replaceAll(/\s+/g, ' ').replace(/^(const Version = )"[\d.]+"$/, '$1"…"'));
+      .map((one) => one.replaceAll(/\s+/g, ' ').replace(/^(const Version = )"[\d.]+"$/, '$1"…"'))
+      .map((one) => one.replace(PRIVATE_ARGUMENT, 'func(*…)'));
   });
   // A struct that embeds a handle would inherit the method, and lose its other fields.
   expect(declarations.join('\n')).not.toMatch(/Handle\) (Unm|M)arshal/);

@@ -13,7 +13,8 @@ def describe(name: str, value: object) -> None:
     required = [one.name for one in parameters if one.default is one.empty]
     print(name, "requires", required, "async" if inspect.iscoroutinefunction(value) else "")
     for at, one in enumerate(parameters):
-        print(name, one.name, one.kind, "" if one.kind is one.KEYWORD_ONLY else at, one.default)
+        has_position = one.kind not in (one.KEYWORD_ONLY, one.VAR_KEYWORD)
+        print(name, one.name, one.kind, at if has_position else "", one.default)
 
 
 for export in holdfast.__all__:
