@@ -23,5 +23,7 @@ export function pollMsOf(view: ShardView, process: string, hasTrouble: boolean):
   if (processes.every((one) => one === process)) return LIMITS.termPollAloneMs;
   const isOwner = [...view.owners].some((term) => living.get(term)?.process === process);
   const isWitness = processes.indexOf(process) < SHARD_WITNESSES;
-  return isOwner || isWitness || hasTrouble || view.hasSlotsToTake ? LIMITS.termPollMs : LIMITS.termPollAloneMs;
+  return isOwner || isWitness || hasTrouble || view.hasSlotsToTake
+    ? LIMITS.termPollMs
+    : LIMITS.termPollAloneMs;
 }
