@@ -21,7 +21,7 @@ export const INTENDED_FAILURES: Readonly<Record<string, readonly IntendedFailure
     },
     {
       file: 'test/client/mistakes.test.ts',
-      test: "the constructor names the mistake in { url: 'http://a,http://b' }",
+      test: "{ url: 'http://a,http://b' }",
       corrects: 'a rejection',
       reason: 'One string may list several URLs, as HOLDFAST_URL does.',
     },
