@@ -255,7 +255,8 @@ export interface ShardStore {
    * Undefined if the quorum is nearby.
    */
   readonly readerFrom?: ((revision: number) => Reader) | undefined;
-  close(): Promise<void>;
+  /** @param onUnclean is told why the store is left as after a crash, which loses nothing */
+  close(onUnclean?: (cause: unknown) => void): Promise<void>;
 }
 
 /**

@@ -20,7 +20,12 @@ import { WorkerLoop } from './loop/loop.ts';
 import { ShardPositions } from './shard/shard-positions.ts';
 import type { SiblingMessage } from './shard/sibling-messages.ts';
 
+const UNCLEAN_STOP =
+  "the shard's last commits stay in commits.log, where the next start finds them. " +
+  'Versions up to 0.10.0 reject the folder until this version has stopped cleanly';
+
 let worker: WorkerLoop | undefined;
+let channel: WorkerEnd;
 const stores: ShardStore[] = [];
 /** The stores of the shards that this process serves. Each records the positions of the others. */
 const served: ShardStore[] = [];
@@ -58,7 +63,7 @@ function start(task: WorkerStart): void {
     onProgress: () => void Atomics.add(progress, task.worker, 1),
     mainHeartbeat: () => Atomics.load(progress, task.workers),
   });
-  const channel: WorkerEnd = new WorkerEnd(task.channel, worker.buffers, worker);
+  channel = new WorkerEnd(task.channel, worker.buffers, worker);
   worker.start();
 }
 
@@ -94,13 +99,20 @@ async function remove(name: string): Promise<void> {
   // A closed store can't record the positions of other shards.
   if (served.includes(store)) served.splice(served.indexOf(store), 1);
   await worker?.removeShard(name);
-  await store.close();
+  await close(store);
 }
 
 async function stop(): Promise<void> {
   await worker?.stop();
   worker = undefined;
-  await Promise.all(stores.map((store) => store.close()));
+  await Promise.all(stores.map(close));
+}
+
+function close(store: ShardStore): Promise<void> {
+  return store.close((cause) => {
+    const fields = { shard: store.name, error: String(cause) };
+    channel.send({ kind: 'log', level: 'warn', message: UNCLEAN_STOP, fields });
+  });
 }
 
 export default function run(task: WorkerTask): Promise<boolean | void> | void {

@@ -166,9 +166,9 @@ export class Environment {
   }
 
   /** Closes the environment when its last user in this thread closes it. */
-  async close(): Promise<void> {
+  async close(onUnclean: (cause: unknown) => void = () => {}): Promise<void> {
     // If the disk rejects this write, the folder is left as after a crash, and the next start recovers the log.
-    if (this.users === 1 && this.hasWritten) await this.stopLog().catch(() => undefined);
+    if (this.users === 1 && this.hasWritten) await this.stopLog().catch(onUnclean);
     if (--this.users > 0) return;
     opened.delete(this.folder);
     await Promise.all([this.db.close(), this.logFile.close()]);

@@ -246,11 +246,11 @@ class EmbeddedStore implements ShardStore {
     };
   }
 
-  async close(): Promise<void> {
+  async close(onUnclean?: (cause: unknown) => void): Promise<void> {
     if (this.closed) return;
     this.closed = true;
     for (const watch of this.watches) watch.close();
-    await this.environment.close();
+    await this.environment.close(onUnclean);
   }
 
   private check(): void {

@@ -217,14 +217,16 @@ it('after a failed write, the outcome is unknown, and the next write goes throug
   expect(await journalOf(openShard('crashed'))).toEqual([...ALL, 'j5']);
 });
 
-it('on a full disk the commits stay readable, and a close leaves them in the log', async () => {
+it('on a full disk the commits stay readable, and a close reports that it leaves them in the log', async () => {
   let free = LIMITS.diskReserveBytes / 16;
   mock('statfsSync', () => ({ blocks: 2 ** 30, bsize: 1, bfree: free, bavail: free }));
   // The store trusts its last reading of the free space for 100 ms.
   await pause(150);
   expect(await store.status()).toMatchObject({ noSpace: true, revision });
   expect(await failureOf(commit('j5'))).toMatchObject({ outcome: 'rejected', noSpace: true });
-  await store.close();
+  const onUnclean = vi.fn();
+  await store.close(onUnclean);
+  expect(onUnclean).toHaveBeenCalledExactlyOnceWith(expect.objectContaining({ noSpace: true }));
   store = openShard('s0');
   expect(await journalOf(store)).toEqual(ALL);
   // With little space, commits go straight to LMDB.
