@@ -429,6 +429,21 @@ export async function getMany(store: ShardStore, keys: readonly string[]): Promi
   return found;
 }
 
+/** False if the revision has been compacted, or is in the future because it stems from another history. */
+export async function isReadable(
+  store: Pick<ShardStore, 'range'>,
+  key: string,
+  revision: number,
+): Promise<boolean> {
+  try {
+    await store.range(key, `${key}\0`, { limit: 1, keysOnly: true, revision });
+    return true;
+  } catch (error) {
+    if (error instanceof ShardError && error.message.includes('required revision')) return false;
+    throw error;
+  }
+}
+
 /** Returns a reader of the newest state. */
 export function newestReader(store: ShardStore): Reader {
   return {

@@ -14,7 +14,7 @@
 import { within } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { COMPACTION_KEY } from '../slots/records.ts';
-import { ShardError, type ShardStore } from '../store.ts';
+import { isReadable, ShardError, type ShardStore } from '../store.ts';
 import { Channel } from './channel/channel.ts';
 import { Session } from './channel/session.ts';
 import type { Address } from './grpc/addresses.ts';
@@ -79,9 +79,9 @@ export class Compactions {
     const last = await this.readRecord();
     // Only the record has been written since. An idle shard would otherwise be compacted for ever.
     if (revision === last.modRevision && revision === last.revision + 1) return;
+    const mayBeRunning = !(await isReadable(this.store, COMPACTION_KEY, last.revision));
     // After a long wait, `revision` is too old to be worth a walk through all keys.
-    if (!(await this.isReadable(last.revision)) && (await this.request(FIRST_REVISION, last)))
-      return 'waited';
+    if (mayBeRunning && (await this.request(FIRST_REVISION, last))) return 'waited';
     await this.writeRecord({ revision, isSlow: await this.request(revision, last) });
   }
 
@@ -135,17 +135,6 @@ export class Compactions {
     } finally {
       this.barriers.delete(session);
       session.cut('the call is over');
-    }
-  }
-
-  private async isReadable(revision: number): Promise<boolean> {
-    try {
-      await this.store.range(COMPACTION_KEY, `${COMPACTION_KEY}\0`, { limit: 1, keysOnly: true, revision });
-      return true;
-    } catch (error) {
-      // It has been compacted, or is in the future because the record was copied from another etcd.
-      if (error instanceof ShardError && error.message.includes('required revision')) return false;
-      throw error;
     }
   }
 

@@ -12,7 +12,7 @@
  */
 import type { Clock } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
-import { ShardError, type ShardStatus, type ShardStore } from '../../storage/store.ts';
+import { isReadable, ShardError, type ShardStatus, type ShardStore } from '../../storage/store.ts';
 import { CLUSTER_KEY } from '../../storage/slots/records.ts';
 import { ErrorWithAdvice } from '../shard/task-health.ts';
 
@@ -134,17 +134,8 @@ export class Compactor {
   private async checkOthers(revision: number, cause: ShardError): Promise<void> {
     const now = this.clock.now();
     if (now - this.probe.at < LIMITS.historyMsMax) return;
-    if (await this.isKept(this.probe.revision)) throw new ErrorWithAdvice(NOBODY_COMPACTS, { cause });
+    if (await isReadable(this.store, CLUSTER_KEY, this.probe.revision))
+      throw new ErrorWithAdvice(NOBODY_COMPACTS, { cause });
     this.probe = { revision, at: now };
-  }
-
-  private async isKept(revision: number): Promise<boolean> {
-    try {
-      await this.store.range(CLUSTER_KEY, `${CLUSTER_KEY}\0`, { limit: 1, keysOnly: true, revision });
-      return true;
-    } catch (error) {
-      if (error instanceof ShardError && error.message.includes('compacted')) return false;
-      throw error;
-    }
   }
 }
