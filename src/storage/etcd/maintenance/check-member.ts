@@ -110,7 +110,7 @@ function checkQuota(check: Check, status: MemberStatus, workers: number): Findin
   const usage = `${formatMib(bytesInUse)} of ${formatMib(quotaBytes)} in use`;
   if (quotaBytes > 0 && bytesInUse > quotaBytes / 2) {
     const fix = "run holdfast shards defrag; if that frees too little, raise etcd's --quota-backend-bytes";
-    return check.fail(`${usage}, and acquires are rejected above half`, fix);
+    return check.fail(`${usage}, and acquires can be rejected above half`, fix);
   }
   if (quotaBytes > 0 && bytes > quotaBytes * 0.8)
     return check.warn(`${usage}, but the file has ${formatMib(bytes)}`, 'run holdfast shards defrag');

@@ -100,7 +100,7 @@ function checkSpace(shard: ShardSettings, members: readonly MemberStatus[], resu
     const usage = `${formatMib(bytesInUse)} of the quota of ${formatMib(quota)} are still in use`;
     if (bytes >= quota) throw new Error(`${usage}: ${advice}, then run this command again`);
     if (bytesInUse <= quota / 2) continue;
-    result.warnings.push(`${usage}, and acquires are rejected above half: ${advice}`);
+    result.warnings.push(`${usage}, and acquires can be rejected above half: ${advice}`);
     return;
   }
 }
