@@ -5,7 +5,7 @@ import type { LoopRow } from '../alternatives/patterns/closed-loop.ts';
 import { PATTERNS } from '../alternatives/patterns/patterns.ts';
 import { isMet, judged, labelOf, missedTargets, readGoals, readLevels } from './levels.ts';
 import { type Context, readResult } from './parts.ts';
-import { readPauses } from './pauses.ts';
+import { homeFault, readPauses } from './pauses.ts';
 import { roughly } from './refit.ts';
 import { count, errorsText, table } from './text.ts';
 
@@ -82,15 +82,9 @@ function rollout(result = readResult('rollouts')): string {
   return `the slowest acquire takes ${seconds(slowestMs)}; ${count(lost)} locks lost${failed}`;
 }
 
-function regionLoss({ figures } = readResult('region-loss')): string {
-  const valuesOf = (pattern: RegExp): number[] =>
-    figures.filter(({ what }) => pattern.test(what)).map(({ value }) => value);
-  const pauses = valuesOf(/^home region lost: all global slots served/);
-  const losses = ['10 s', '15 s'].flatMap((ttl) => {
-    const runs = valuesOf(new RegExp(`^home region lost: lost of \\d+ global locks of ${ttl}`));
-    const hit = runs.filter((lost) => lost > 0);
-    return runs.length === 0 ? [] : `${hit.length} of ${runs.length} runs lost ${ttl} locks`;
-  });
-  const pause = `${roughly(median(pauses))} s, at most ${roughly(Math.max(...pauses))} s`;
-  return [`global locks pause for ${pause}`, ...losses].join('; ');
+function regionLoss(): string {
+  const { times, runsThatLost } = homeFault(readResult('region-loss'), 'is killed');
+  const pause = `${seconds(median(times))}, at most ${seconds(Math.max(...times))}`;
+  const losses = `${runsThatLost(/ of 10 s/)} runs lost a lock or session with a TTL of 10 s`;
+  return `global locks pause for ${pause}; ${losses}, ${runsThatLost(/ of 15 s/)} with 15 s`;
 }

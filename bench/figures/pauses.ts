@@ -39,23 +39,27 @@ export function rollouts(result = readResult('rollouts')): string[] {
   ];
 }
 
+/** The pause of each run, in ms, and in how many runs a figure that matches `kind` shows a loss. */
+export function homeFault({ figures: all, runs }: Result<'region-loss'>, fault: keyof typeof HOME_FAULTS) {
+  const figures = all.filter(({ what }) => what.startsWith(`${HOME_FAULTS[fault]}:`));
+  const times = figures.filter(({ what }) => what.endsWith('slots served')).map(({ value }) => 1_000 * value);
+  // Every run has the same figures.
+  const perRun = figures.length / runs;
+  const runsThatLost = (kind: RegExp): string => {
+    const hit = figures.flatMap(({ what, value }, i) =>
+      value > 0 && kind.test(what) ? Math.floor(i / perRun) : [],
+    );
+    return `${new Set(hit).size} of ${runs}`;
+  };
+  return { times, runsThatLost };
+}
+
 export function regionLoss(home: Result<'region-loss'>): string[] {
   const other = readResult('other-region-loss');
-  const rows = Object.entries(HOME_FAULTS).map(([name, fault]) => {
-    const figures = home.figures.filter(({ what }) => what.startsWith(`${fault}:`));
-    const times = figures
-      .filter(({ what }) => what.endsWith('slots served'))
-      .map(({ value }) => 1_000 * value);
-    // Every run has the same figures.
-    const perRun = figures.length / home.runs;
-    const runsThatLost = (kind: RegExp): string => {
-      const runs = figures.flatMap(({ what, value }, i) =>
-        value > 0 && kind.test(what) ? Math.floor(i / perRun) : [],
-      );
-      return `${new Set(runs).size} of ${home.runs}`;
-    };
+  const rows = (['is killed', 'is cut off'] as const).map((fault) => {
+    const { times, runsThatLost } = homeFault(home, fault);
     const kinds = [/(locks|\d sessions) of 10 s/, /wide sessions of 10 s/, / of 15 s/];
-    return [name, withRange(median(times), times), ...kinds.map(runsThatLost)];
+    return [fault, withRange(median(times), times), ...kinds.map(runsThatLost)];
   });
   return [
     'One of three simulated [regions](../operating/regions.md) fails, while clients in the other two hold locks and sessions. ' +

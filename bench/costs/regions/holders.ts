@@ -9,9 +9,9 @@ const LOCKS_PER_KIND = 100;
 const SESSIONS_PER_KIND = 6;
 /** This many locks make a session wide, and its keep-alives take three round trips instead of two. */
 const WIDE_SESSION_LOCKS = 20;
-/** The time between two renewals with a TTL of 10 s, so that the fault finds such locks at every point of it. */
-const SPREAD_MS = 3_300;
 const WAITERS = 4;
+/** Longer than the way from any region to the owner, so that the waiters arrive in order. */
+const WAITER_GAP_MS = 650;
 const WAIT_MS = 120_000;
 
 /** Rejects if the client or the service has lost what was held. */
@@ -20,18 +20,21 @@ type Release = () => Promise<void>;
 interface Kind {
   readonly what: string;
   readonly count: number;
+  readonly ttlMs: number;
   take(client: Holdfast, name: string, i: number): Promise<Release>;
 }
 
 const locks = (ttlMs: number): Kind => ({
   what: `global locks of ${ttlMs / 1_000} s`,
   count: LOCKS_PER_KIND,
+  ttlMs,
   take: (client, name) => holdLock(client, name, ttlMs),
 });
 
 const sessions = (ttlMs: number, length: number): Kind => ({
   what: `${length > 1 ? 'wide ' : ''}sessions of ${ttlMs / 1_000} s`,
   count: SESSIONS_PER_KIND,
+  ttlMs,
   take: async (client, name) => {
     const session = await client.session({ ttlMs });
     const held = await Promise.all(Array.from({ length }, (_, lock) => session.acquire(`${name}-${lock}`)));
@@ -45,6 +48,7 @@ const sessions = (ttlMs: number, length: number): Kind => ({
 const REGIONAL: Kind = {
   what: 'regional locks of 10 s',
   count: LOCKS_PER_KIND,
+  ttlMs: 10_000,
   take: (client, name, i) => holdLock(client, `@${REGIONS[i % REGIONS.length]}:${name}`, 10_000),
 };
 
@@ -89,11 +93,12 @@ export class Holders {
     return this.clients[i % this.clients.length];
   }
 
+  /** Spreads the acquires over the time between two renewals, so that the fault finds some at every point of it. */
   private takeAll(kind: Kind): Promise<Release[]> {
     const prefix = fresh('held');
     return Promise.all(
       Array.from({ length: kind.count }, async (_, i) => {
-        await pause((i * SPREAD_MS) / kind.count);
+        await pause((i * kind.ttlMs) / 3 / kind.count);
         return kind.take(this.clientOf(i), `${prefix}${i}`, i);
       }),
     );
@@ -110,7 +115,7 @@ export class Holders {
       // A failure is thrown when the queue ends.
       wait.catch(() => {});
       waits.push(wait);
-      await pause(SPREAD_MS / (WAITERS + 1));
+      await pause(WAITER_GAP_MS);
     }
     return async () => {
       await Promise.all([first.release(), ...waits]);

@@ -28,8 +28,8 @@ interface Options {
   readonly out: string;
 }
 
-/** The time between the scenarios of one round, so that their takeovers don't compete for the CPU. */
-const STAGGER_MS = 2_000;
+/** The time between the scenarios of one round. A takeover, its burst of requests and the count are busy for 3 s. */
+const STAGGER_MS = 4_000;
 const GROUPS: Readonly<Record<string, readonly Scenario[]>> = {
   quiet: QUIET,
   faults: FAULTS,

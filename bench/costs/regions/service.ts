@@ -14,6 +14,7 @@ import { provideProgram } from '../../../src/cli/dev/programs/table.ts';
 import { Holdfast, type HoldfastOptions } from '../../../src/client/index.ts';
 import { pause, ROOT } from '../../../harness/servers/holdfast.ts';
 import { serverRuntime } from '../../../harness/servers/runtime.ts';
+import { sumOf } from '../../system/scrape.ts';
 import { addressOf, Network, REGIONS, type Region } from './network.ts';
 import { until } from '../../../harness/patience.ts';
 
@@ -192,6 +193,14 @@ export class RegionalService {
     const global = cluster?.shards.find(({ name }) => name === 'g0');
     if (global?.slots !== GLOBAL_SLOTS || global.owners.length !== 1) return undefined;
     return REGIONS.find((region) => global.owners[0].address.startsWith(`${addressOf(region)}:`));
+  }
+
+  /** How many processes the one in this region has evicted since its start. */
+  async evictionsBy(region: Region): Promise<number> {
+    const headers = { authorization: `Bearer ${this.apiKey}` };
+    const response = await fetch(`${this.url(region)}/metrics`, { headers });
+    if (!response.ok) throw new Error(`the metrics of ${region} have status ${response.status}`);
+    return sumOf(await response.text(), 'holdfast_evictions_total');
   }
 
   /** A member responds to a linearizable read only when it has applied everything that was committed. */
