@@ -18,7 +18,7 @@ import {
   setWideSessionLimits,
   widenLimits,
 } from './drawn-limits.ts';
-import { drawFeatures, type Features } from './features/features.ts';
+import { chooseFeatures, drawFeatures, type Features } from './features/features.ts';
 import { disturbGateways } from './features/gateway-faults.ts';
 import { drawLayout } from './features/layout.ts';
 import { PublishedAudit } from './features/published-audit.ts';
@@ -122,7 +122,7 @@ export async function run(seed: number, profileName?: ProfileName, chosen?: Feat
   const random = new Random(seed, 'run');
   const name = profileName ?? PROFILE_NAMES[seed % PROFILE_NAMES.length];
   const profile: Profile = PROFILES[name];
-  const features = chosen ?? drawFeatures(seed, profile);
+  const features = chosen ? chooseFeatures(chosen, profile) : drawFeatures(seed, profile);
   const { jumpClock, stopClock } = profile.faults;
   drawLimits(random.fork('limits'), profile);
   if (features.includes('places')) setPlaceLimits(SLOTS / 2);

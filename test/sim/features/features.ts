@@ -67,6 +67,11 @@ export function drawFeatures(seed: number, profile: Constraints): Features {
   return FEATURES.filter((name) => drawn.includes(name));
 }
 
+/** Leaves out what an embedded profile can't have, so that one choice serves a whole range of seeds. */
+export function chooseFeatures(chosen: Features, profile: Constraints): Features {
+  return chosen.filter((name) => !profile.embedded || fits(name, profile));
+}
+
 function fits(feature: Feature, { embedded, prompt, olderShare, faults }: Constraints): boolean {
   if (feature === 'overload') return !prompt;
   // Places and gateways need etcd, and an embedded shard is the folder of its name.
