@@ -60,18 +60,15 @@ export function levelsInBrief(levels = readLevels(), goals = readGoals()): strin
 export function failures(): string[] {
   const { kill, freeze, loaded } = readPauses();
   const pause = ({ times }: typeof kill): string => seconds(median(times));
-  const row = (event: string, anchor: string, cost: string, ...results: Context[]): string[] => [
-    `[${event}](${PERFORMANCE}#${anchor})`,
-    cost,
-    versionsOf(...results),
-  ];
+  const link = (event: string, anchor: string): string => `[${event}](${PERFORMANCE}#${anchor})`;
   const crash = `its locks pause for ${pause(kill)}, or ${pause(loaded)} at 66,667 ops/s`;
+  const version = versionsOf(...(['failover', 'loaded', 'rollouts', 'region-loss'] as const).map(readResult));
   return [
-    table('event | what applications see | version', [
-      row('one of three processes crashes', 'failover', crash, readResult('failover'), readResult('loaded')),
-      row('it freezes', 'failover', `its locks pause for ${pause(freeze)}`, readResult('failover')),
-      row('a rollout, with ten million locks', 'rollouts', rollout(), readResult('rollouts')),
-      row('the home region is lost', 'failover', regionLoss(), readResult('region-loss')),
+    table(`event | what applications see in version ${version}`, [
+      [link('one of three processes crashes', 'failover'), crash],
+      ['it freezes', `they pause for ${pause(freeze)}`],
+      [link('a rollout, with ten million locks', 'rollouts'), rollout()],
+      [link('the home region is lost', 'failover'), regionLoss()],
     ]),
   ];
 }
@@ -85,6 +82,6 @@ function rollout(result = readResult('rollouts')): string {
 function regionLoss(): string {
   const { times, runsThatLost } = homeFault(readResult('region-loss'), 'is killed');
   const pause = `${seconds(median(times))}, at most ${seconds(Math.max(...times))}`;
-  const losses = `${runsThatLost(/ of 10 s/)} runs lost a lock or session with a TTL of 10 s`;
-  return `global locks pause for ${pause}; ${losses}, ${runsThatLost(/ of 15 s/)} with 15 s`;
+  const losses = `${runsThatLost(/ of 10 s/)} runs lost 10 s locks or sessions`;
+  return `global locks pause for ${pause}; ${losses}, ${runsThatLost(/ of 15 s/)} any of 15 s`;
 }
