@@ -28,6 +28,7 @@ export interface LockPage {
   readonly nextCursor?: string;
 }
 
+/** @internal */
 export function list(
   keeper: Keeper,
   servers: readonly HttpServer<ApiKey>[],

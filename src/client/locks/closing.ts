@@ -21,7 +21,7 @@ export interface CloseOptions {
   readonly graceMs?: number | undefined;
 }
 
-/** What a closing client needs of a `Claim`. */
+/** What a closing client needs of a `Claim`. @internal */
 export interface Closable {
   readonly name: string;
   readonly token: string;
@@ -37,6 +37,7 @@ export interface Closable {
   release(): Promise<void>;
 }
 
+/** @internal */
 export class Closing {
   readonly done: Promise<void>;
   isGraceOver = false;

@@ -12,6 +12,7 @@ import { checkAcquireOptions, durationOf, wrong } from '../options.ts';
 import { type Tracer, traced, tracerOf } from '../tracing.ts';
 import { using, type UsingOptions, type Work } from './using.ts';
 
+/** @internal */
 export interface LockDefaults extends AcquireDefaults {
   readonly tracer: Tracer | undefined;
 }
@@ -31,6 +32,7 @@ export class Locks {
   readonly #keeper: Keeper;
   readonly #defaults: LockDefaults;
 
+  /** @internal */
   constructor(keeper: Keeper, defaults: LockDefaults) {
     this.#keeper = keeper;
     this.#defaults = defaults;

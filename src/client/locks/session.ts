@@ -19,6 +19,7 @@ export interface SessionOptions {
 export class Session extends Locks implements AsyncDisposable {
   readonly #claim: SessionClaim;
 
+  /** @internal */
   constructor(claim: SessionClaim, defaults: LockDefaults) {
     const params = { ...defaults.params, sessionId: claim.token };
     super(claim.keeper, { ...defaults, params, ttlMs: 0, session: claim });

@@ -28,7 +28,7 @@ export interface UsingOptions extends AcquireOptions {
 
 export type Work<T> = (lock: Lock) => Promise<T> | T;
 
-/** The client or session that acquires the lock. */
+/** The client or session that acquires the lock. @internal */
 export interface LockSource {
   readonly keeper: Keeper;
   readonly isSession: boolean;
@@ -51,6 +51,7 @@ interface Context {
 
 let context: Context | undefined;
 
+/** @internal */
 export async function using<T>(
   { keeper, isSession, acquire }: LockSource,
   name: string,
@@ -125,7 +126,7 @@ async function run<T>(use: Use, keepMs: number, work: Work<T>): Promise<T> {
   }
 }
 
-/** Work may have failed because its lock was lost. The loss is then the error, and the failure its cause. */
+/** Work may have failed because its lock was lost. The loss is then the error, and the failure its cause. @internal */
 export function lossOr(failure: unknown, lock: HeldLock): unknown {
   const loss = lock.remainingMs() === 0 && lock.claim.loss;
   if (!loss || failure instanceof LockLostError) return failure;
