@@ -207,7 +207,8 @@ test.skipIf(etcdMissing)(
 );
 
 test('the relay delays both directions between two commands', async () => {
-  const ping = `const from = performance.now(); console.log();
+  // The relay passes on whole packets, each with its length in two bytes before it.
+  const ping = `const from = performance.now(); process.stdout.write(Buffer.of(0, 1, 42));
     process.stdin.once('data', () => { console.error(performance.now() - from); process.exit(); });`;
   const settings = { roundTripMs: 400, commands: [[process.execPath, '-e', ping], ['cat']] };
   const { stderr } = await program('bench/system/relay.js', [JSON.stringify(settings)]);
