@@ -16,7 +16,7 @@ import { readAuditResults, readResult } from './parts.ts';
 import { patterns } from './patterns.ts';
 import { availability, failover, regionLoss, rollouts } from './pauses.ts';
 import { refit, roughly } from './refit.ts';
-import { count, errorsText, machineText, percent, source, table, times, withRange } from './text.ts';
+import { count, errorsText, method, percent, source, table, times, withRange } from './text.ts';
 
 export const PAGES = [
   'README.md',
@@ -57,10 +57,7 @@ function alternatives(result = readResult('alternatives')): string[] {
     digits(ratio!),
     times(row.pacedP50Ms, row.pacedP95Ms),
   ]);
-  return [
-    table('service | ops/s | first row ÷ this | P50 / P95 ms at 500 ops/s', rows),
-    `${machineText([result])} ${source(result)}`,
-  ];
+  return [table('service | ops/s | first row ÷ this | P50 / P95 ms at 500 ops/s', rows), method(result)];
 }
 
 function audited(results = readAuditResults()): string[] {
@@ -79,7 +76,7 @@ function audited(results = readAuditResults()): string[] {
     ]),
     table('ops/s | owners | partitions | sinks | cores of PostgreSQL', [66_667, 600_000].map(needs)),
     `Publishing costs ${one} µs per event in one process, and ${three} µs in three together. ` +
-      `${machineText([readResult('model'), ...Object.values(results)])} ${source(...Object.values(results))}`,
+      method(...Object.values(results)),
   ];
 }
 

@@ -2,13 +2,18 @@
 import { digits, whole } from '../../loadtest/report/text.ts';
 import { targetName, targetText, valueText } from '../../loadtest/slo/words.ts';
 import { readResult, type Result } from './parts.ts';
-import { count, machineText, measured, source, table, times } from './text.ts';
+import { count, measured, method, table, times } from './text.ts';
 
 type Part = Result<'gate'>;
 export type Row = Part['rows'][number];
 
 export function isMet({ died, checks, inconclusive }: Row): boolean {
   return !inconclusive && died === 0 && checks.every(({ met }) => met);
+}
+
+function shownValue(target: Row['checks'][number]['target'], value: number): string {
+  if (target === 'cacheHits') return `${measured(100 * value)} %`;
+  return target.endsWith('Ms') ? measured(value) : valueText(target, value);
 }
 
 /** The targets with the figures that were held against them, and the verdict. */
@@ -19,7 +24,7 @@ export function judged(row: Row): string[] {
     .filter(({ target, met }) => !met || (target !== 'achieved' && target !== 'errorRate'))
     .flatMap(({ measured: value, ...check }) => {
       if (value === undefined) return [];
-      const shown = check.target.endsWith('Ms') ? measured(value) : valueText(check.target, value);
+      const shown = shownValue(check.target, value);
       return `${targetText(check)}: ${check.met ? shown : `**${shown}**`}`;
     });
   const missed = died > 0 ? '**missed**: a run failed' : '**missed**';
@@ -63,6 +68,6 @@ export function profiles(parts: readonly Part[]): string[] {
       'profile | ops/s sent / completed | P50 / P95 / P99 ms of all ops | cores | target: measured | verdict',
       rows.map((row) => cells(row)),
     ),
-    `${machineText(parts)} ${source(...parts)} Ceiling, P50 / P95 of one run: ${ceilings.join(', ')}.`,
+    `${method(...parts)} Ceiling, P50 / P95 of one run: ${ceilings.join(', ')}.`,
   ];
 }

@@ -2,7 +2,7 @@
 import { whole } from '../../loadtest/report/text.ts';
 import { PATTERNS } from '../alternatives/patterns/patterns.ts';
 import { readResult } from './parts.ts';
-import { count, machineText, source, table, times } from './text.ts';
+import { count, method, table, times } from './text.ts';
 
 export function patterns(result = readResult('patterns')): string[] {
   const rows = result.rows.map(({ name, library, failed, lost, ...row }, i) => [
@@ -17,6 +17,6 @@ export function patterns(result = readResult('patterns')): string[] {
   return [
     table('pattern | library | turns/s | P50 / P99 ms | fairness | CPU µs', rows),
     `The client's CPU µs per item, with ${whole(result.items)} / ${whole(10 * result.items)} items: ${growth.join(', ')}.`,
-    `${machineText([result])} ${source(result)}`,
+    method(result),
   ];
 }

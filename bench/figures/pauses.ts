@@ -3,7 +3,7 @@ import { digits, whole } from '../../loadtest/report/text.ts';
 import { median, sum } from '../../loadtest/results/statistics.ts';
 import { type PartName, readResult, type Result } from './parts.ts';
 import { roughly } from './refit.ts';
-import { machineText, source, table, withRange } from './text.ts';
+import { method, source, table, withRange } from './text.ts';
 
 export interface Pause {
   readonly name: string;
@@ -24,7 +24,7 @@ export function readPauses(): Record<'kill' | 'freeze' | 'loaded', Pause> {
 export function failover(): string[] {
   const parts = PAUSE_PARTS.map(readResult);
   const rows = Object.values(readPauses()).map(({ name, times }) => [name, withRange(median(times), times)]);
-  return [table('failure | pause in ms', rows), `${machineText(parts)} ${source(...parts)}`];
+  return [table('failure | pause in ms', rows), method(...parts)];
 }
 
 export function rollouts(result = readResult('rollouts')): string[] {
@@ -33,10 +33,7 @@ export function rollouts(result = readResult('rollouts')): string[] {
     `${whole(p99Ms)} / ${whole(slowestMs)} ms`,
     ...[sum(Object.values(errors)), lost].map(whole),
   ]);
-  return [
-    table('longest stop | P99 / slowest acquire | failed calls | lost locks', rows),
-    `${machineText([result])} ${source(result)}`,
-  ];
+  return [table('longest stop | P99 / slowest acquire | failed calls | lost locks', rows), method(result)];
 }
 
 /** The pause of each run, in ms, and in how many runs a figure that matches `kind` shows a loss. */

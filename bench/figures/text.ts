@@ -24,25 +24,33 @@ export function withRange(value: number, runs: readonly number[]): string {
   return count(value) + (least === most ? '' : ` (${count(least)}–${count(most)})`);
 }
 
-/** Names the machine only if it is not that of the service levels. */
-function versionText({ version, host }: Context): string {
-  return ` (version ${version}${host === readResult('gate').host ? '' : `, on ${host}`})`;
+function versionText({ version, host }: Context, knownHost: string): string {
+  return ` (version ${version}${host === knownHost ? '' : `, on ${host}`})`;
 }
 
-/** The number of runs and the command of each result. */
+/** The number of runs and the command of each result, and its machine unless that measured the service levels. */
 export function source(...results: Context[]): string {
+  return sourceBeside(readResult('gate').host, results);
+}
+
+/** Like `source`, after a sentence about the machine. */
+export function method(...results: Context[]): string {
+  return `${machineText(results)} ${sourceBeside(results[0].host, results)}`;
+}
+
+function sourceBeside(knownHost: string, results: readonly Context[]): string {
   const commands = results.map(({ runs, command, isPooled }, i) => {
     const runsText =
       runs === 1 ? 'One run: ' : isPooled ? `All ops of ${runs} runs: ` : `Median of ${runs}: `;
     const shown = i === 0 ? command : command.replace('npm run bench -- ', '');
-    const version = results[i].version === results[i + 1]?.version ? '' : versionText(results[i]);
+    const version = results[i].version === results[i + 1]?.version ? '' : versionText(results[i], knownHost);
     return `${runs === results[i - 1]?.runs ? '' : runsText}\`${shown}\`${version}${runs === results[i + 1]?.runs ? ',' : '.'}`;
   });
   return commands.join(' ');
 }
 
 /** Names every machine and version among the results, so that a mixture shows. */
-export function machineText(results: readonly Context[]): string {
+function machineText(results: readonly Context[]): string {
   const all = (of: 'host' | 'node'): string => [...new Set(results.map((result) => result[of]))].join(' or ');
   const steal = percent(Math.ceil(100 * Math.max(...results.map((result) => result.steal ?? 0))) / 100);
   return `Servers (Node ${all('node')}, fsync on) and load shared ${all('host')}; steal time ≤ ${steal}.`;
