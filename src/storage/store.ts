@@ -439,7 +439,7 @@ export async function isReadable(
     await store.range(key, `${key}\0`, { limit: 1, keysOnly: true, revision });
     return true;
   } catch (error) {
-    if (error instanceof ShardError && error.message.includes('required revision')) return false;
+    if (error instanceof ShardError && /compacted|future revision/.test(error.message)) return false;
     throw error;
   }
 }
