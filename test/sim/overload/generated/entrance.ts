@@ -73,6 +73,8 @@ export class Entrance {
       SUBPROTOCOLS.get(calls.isBinary ? 'holdfast.v1.bin' : 'holdfast.v1.json')!,
       this.context.gate.overload.flows.ofSocket({ principal, address, connection: '' }),
     );
+    const shutDown = socket.shutDown.bind(socket);
+    socket.shutDown = () => ((calls.isClosing = true), shutDown());
     return (some) => socket.message(calls.frameOf(some).buffer, calls.isBinary);
   }
 

@@ -60,3 +60,24 @@ test('a wide session survives a flood of renewals at a slow owner', { timeout: S
   };
   expect(await runScenario(scenario)).toEqual({});
 });
+
+test('a stop closes a JSON socket whose releases are still open', { timeout: SCENARIO_MS }, async () => {
+  const holder = { holds: 'locks', ttlMs: 10_000, waiters: 0 } as const;
+  const scenario: Scenario = {
+    ...{ seed: 1, owners: 3, hasGateways: false, access: 'open', opsPerMs: 30, othersSpeedup: 1 },
+    ...{ floodAtMs: 5_000, event: 'stop', eventAtMs: 8_200 },
+    applications: [
+      { ...holder, transport: 'json', locks: 1, jobRate: 5_000 },
+      { ...holder, transport: 'binary', locks: 20_000, jobRate: 0 },
+    ],
+    flood: {
+      transport: 'http',
+      op: 'unknown release',
+      connections: 2_000,
+      frameOps: 129,
+      isOpenLoop: false,
+      backsOff: false,
+    },
+  };
+  expect(await runScenario(scenario)).toEqual({});
+});

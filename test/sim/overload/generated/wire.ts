@@ -63,6 +63,8 @@ function write(request: Request, id: number): void {
 /** The open calls of one WebSocket. */
 export class SocketCalls {
   readonly isBinary: boolean;
+  /** Before it closes a socket, the JSON protocol gives `outcome_unknown` to the requests that are still open. */
+  isClosing = false;
   private readonly open = new Map<number, OnResponse>();
   private lastId = 0;
 
@@ -100,7 +102,7 @@ export class SocketCalls {
   }
 
   private respond(id: number, outcome = 'ok'): void {
-    this.open.get(id)?.(outcome);
+    this.open.get(id)?.(this.isClosing && outcome === 'outcome_unknown' ? 'closed' : outcome);
     this.open.delete(id);
   }
 }
