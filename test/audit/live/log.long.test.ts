@@ -170,6 +170,27 @@ describe.concurrent('a process with an audit log', () => {
     }
   });
 
+  it('reports events that are overdue after a downtime', async ({ onTestFinished }) => {
+    const own = subfolder('overdue');
+    const args = [...ARGS, '--audit-days', '7', '--workers', '1'];
+    let server = await startHoldfast({ folder: own, args });
+    onTestFinished(() => server.kill());
+    const overdueDays = async (): Promise<number> => {
+      const metrics = await (await fetch(`${server.url}/metrics`)).text();
+      const [, seconds] = /^holdfast_audit_overdue_seconds\{stage="log"\} (.+)$/m.exec(metrics)!;
+      return Math.round((1_000 * Number(seconds)) / DAY_MS);
+    };
+    const http = new HttpClient(server.url);
+    await http.acquire('job');
+    expect((await http.call('GET', '/v1/locks/job/history')).body.events).toHaveLength(1);
+    expect(await overdueDays()).toBe(0);
+    await server.stop();
+    writeFileSync(join(own, 'step.cjs'), `const { now } = Date; Date.now = () => now() + ${10 * DAY_MS};`);
+    server = await startHoldfast({ folder: own, args, nodeArgs: ['--require', './step.cjs'] });
+    expect(await overdueDays()).toBe(3);
+    await until(() => server.output.includes('audit events are kept longer than configured'), WAIT);
+  });
+
   it('responds to history requests on a full disk, and recovers', async ({ skip, onTestFinished }) => {
     const own = subfolder('full');
     const disk = subfolder('disk');
