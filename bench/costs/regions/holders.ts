@@ -45,12 +45,12 @@ const sessions = (ttlMs: number, length: number): Kind => ({
   },
 });
 
-const REGIONAL: Kind = {
-  what: 'regional locks of 10 s',
+const regionalLocks = (ttlMs: number): Kind => ({
+  what: `regional locks of ${ttlMs / 1_000} s`,
   count: LOCKS_PER_KIND,
-  ttlMs: 10_000,
-  take: (client, name, i) => holdLock(client, `@${REGIONS[i % REGIONS.length]}:${name}`, 10_000),
-};
+  ttlMs,
+  take: (client, name, i) => holdLock(client, `@${REGIONS[i % REGIONS.length]}:${name}`, ttlMs),
+});
 
 const KINDS = [
   ...[10_000, 15_000].flatMap((ttlMs) => [
@@ -58,7 +58,7 @@ const KINDS = [
     sessions(ttlMs, 1),
     sessions(ttlMs, WIDE_SESSION_LOCKS),
   ]),
-  REGIONAL,
+  regionalLocks(10_000),
 ];
 
 export class Holders {
