@@ -5,9 +5,10 @@ cd /opt/test
 address=10.0.2.15 pods=10.244.0.0/24
 
 mkdir -p /etc/cni/net.d
+# Without hairpin mode, a pod can't reach itself through its Service.
 cat > /etc/cni/net.d/bridge.conf <<END
 {
-  "cniVersion": "1.0.0", "name": "guest", "type": "bridge", "isDefaultGateway": true,
+  "cniVersion": "1.0.0", "name": "guest", "type": "bridge", "isDefaultGateway": true, "hairpinMode": true,
   "ipam": { "type": "host-local", "subnet": "$pods" }
 }
 END
