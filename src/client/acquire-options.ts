@@ -44,6 +44,9 @@ export interface AcquireOptions {
  */
 export const PACED = Symbol.for('holdfast.paced');
 
+/** The key of an option that only waiting groups set: when their wait ends, on the client's clock. */
+export const GROUP_WAIT_UNTIL = Symbol();
+
 /**
  * The integer options that are sent to the service as they are, each with its minimum and maximum, in
  * their order on the wire. Validation and both transports are derived from this table.

@@ -42,6 +42,20 @@ describe.each(Object.entries(TRANSPORTS))('over %s', (_, transport) => {
     expect(stage.service.holderOf('lock')).toBe(second.lockToken);
   });
 
+  test('a waiting group does not queue behind its own acquire whose response was lost', async () => {
+    const stage = new Stage({ transport, ttlMs: 3_600_000 });
+    stage.service.onRequest = ({ name }) => {
+      if (name === 'b' && stage.service.holderOf('b') === undefined) stage.server.kill();
+    };
+    const group = stage.holdfast.acquireAll(['a', 'b', 'c'], { waitMs: Infinity });
+    await stage.pass(OUTAGE_MS);
+    expect([stage.server.isUp, stage.service.holderOf('b')]).toEqual([false, expect.any(String)]);
+    stage.service.onRequest = () => {};
+    stage.server.isUp = true;
+    const locks = await settled(stage.world, group, 8_000);
+    expect(stage.service.holderOf('b')).toBe(locks[1].lockToken);
+  });
+
   test('an idle client retries a failed release beyond the TTL, and hardly delays an exit', async () => {
     const stage = new Stage({ transport });
     const lock = await stage.acquire(TTL_MS);

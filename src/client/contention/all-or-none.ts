@@ -6,7 +6,7 @@
  *          └── release some or all locks ◄───┘
  */
 import { offAbort, onAbort } from '../aborts.ts';
-import { type AcquireOptions, PACED } from '../acquire-options.ts';
+import { type AcquireOptions, GROUP_WAIT_UNTIL, PACED } from '../acquire-options.ts';
 import { HoldfastError } from '../errors.ts';
 import {
   CONFLICT_PAUSE_MS,
@@ -49,6 +49,7 @@ interface Rejection {
 export async function acquireInOrder<L extends AsyncDisposable>(request: GroupRequest<L>): Promise<L[]> {
   const { host, names, options, acquire } = request;
   const waitUntil = host.now() + request.waitMs;
+  const inGroup = { ...options, [GROUP_WAIT_UNTIL]: waitUntil };
   const sorted = names.toSorted();
   const held = new Map<string, L>();
   try {
@@ -58,7 +59,7 @@ export async function acquireInOrder<L extends AsyncDisposable>(request: GroupRe
       // If only one lock is missing, it is the next lead.
       for (; held.size < sorted.length - 1; width *= 2) {
         const batch = sorted.slice(held.size, held.size + width);
-        const conflict = await tryAll(request, batch, held);
+        const conflict = await tryAll({ ...request, options: inGroup }, batch, held);
         if (!conflict) continue;
         if (!isConflict(conflict.error) && host.now() >= waitUntil) throw conflict.error;
         await release(batch.slice(batch.findIndex((name) => !held.has(name))), held);

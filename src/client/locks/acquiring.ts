@@ -26,7 +26,7 @@ import type { Keeper } from './keeper.ts';
 import { RenewingClaim } from './renewing-claim.ts';
 import { BoundClaim, type SessionClaim } from './session-claim.ts';
 import { BACKOFF_MS, BACKOFF_MS_MAX } from '../limits.ts';
-import { type AcquireOptions, PACED } from '../acquire-options.ts';
+import { type AcquireOptions, GROUP_WAIT_UNTIL, PACED } from '../acquire-options.ts';
 import { checkAcquireOptions, durationOf, paramsOf, ttlOf, warnOnce } from '../options.ts';
 import { makeToken } from './tokens.ts';
 
@@ -42,7 +42,7 @@ export class Acquiring extends Call {
   readonly maxHoldMs: number;
   declare session: SessionClaim | undefined;
   readonly #keeper: Keeper;
-  readonly #options: AcquireOptions;
+  readonly #options: AcquireOptions & { readonly [GROUP_WAIT_UNTIL]?: number };
   #resolve!: (lock: HeldLock | Promise<never>) => void;
 
   constructor(keeper: Keeper, defaults: AcquireDefaults, name: string, options: AcquireOptions) {
@@ -141,7 +141,11 @@ export class Acquiring extends Call {
 
   #releaseInBackground(): void {
     const { connection, host, timeoutMs } = this.#keeper;
-    connection.abandon(Op.release, this.name, this.token, host.now() + timeoutMs, this.session);
+    const now = host.now();
+    // A group that still waits would queue behind this claim until it expires.
+    const blocksUntil = Math.min(now + this.ttlMs, this.#options[GROUP_WAIT_UNTIL] ?? 0);
+    const giveUpAt = Math.max(now + timeoutMs, blocksUntil);
+    connection.abandon(Op.release, this.name, this.token, giveUpAt, this.session);
   }
 
   #fail(reason: unknown): void {
