@@ -39,6 +39,17 @@ function verify(url: string, log: string): ReturnType<typeof holdfast> {
   return holdfast(['audit', 'verify', '--url', url, '--audit', log], folder.path);
 }
 
+async function metricOfLog({ url }: HoldfastServer, name: string): Promise<number> {
+  const metrics = await (await fetch(`${url}/metrics`)).text();
+  return Number(new RegExp(`^${name}\\{stage="log"\\} (.+)$`, 'm').exec(metrics)![1]);
+}
+
+/** Returns the arguments of Node that shift the wall clock of a server in this folder. */
+function stepClock(path: string, days: number): string[] {
+  writeFileSync(join(path, 'step.cjs'), `const { now } = Date; Date.now = () => now() + ${days * DAY_MS};`);
+  return ['--require', './step.cjs'];
+}
+
 describe('one process with embedded shards', () => {
   let server: HoldfastServer;
   afterAll(() => server?.stop());
@@ -156,12 +167,8 @@ describe.concurrent('a process with an audit log', () => {
     const own = subfolder('steps');
     const steps = [-40, 0, 40, 0];
     for (const [run, days] of steps.entries()) {
-      writeFileSync(
-        join(own, 'step.cjs'),
-        `const { now } = Date; Date.now = () => now() + ${days * DAY_MS};`,
-      );
       const args = [...ARGS, '--workers', '1'];
-      const server = await startHoldfast({ folder: own, args, nodeArgs: ['--require', './step.cjs'] });
+      const server = await startHoldfast({ folder: own, args, nodeArgs: stepClock(own, days) });
       onTestFinished(() => server.kill());
       const http = new HttpClient(server.url);
       await http.release('job', (await http.acquire('job', {})).body.lockToken);
@@ -175,18 +182,14 @@ describe.concurrent('a process with an audit log', () => {
     const args = [...ARGS, '--audit-days', '7', '--workers', '1'];
     let server = await startHoldfast({ folder: own, args });
     onTestFinished(() => server.kill());
-    const overdueDays = async (): Promise<number> => {
-      const metrics = await (await fetch(`${server.url}/metrics`)).text();
-      const [, seconds] = /^holdfast_audit_overdue_seconds\{stage="log"\} (.+)$/m.exec(metrics)!;
-      return Math.round((1_000 * Number(seconds)) / DAY_MS);
-    };
+    const overdueDays = async (): Promise<number> =>
+      Math.round((1_000 * (await metricOfLog(server, 'holdfast_audit_overdue_seconds'))) / DAY_MS);
     const http = new HttpClient(server.url);
     await http.acquire('job');
     expect((await http.call('GET', '/v1/locks/job/history')).body.events).toHaveLength(1);
     expect(await overdueDays()).toBe(0);
     await server.stop();
-    writeFileSync(join(own, 'step.cjs'), `const { now } = Date; Date.now = () => now() + ${10 * DAY_MS};`);
-    server = await startHoldfast({ folder: own, args, nodeArgs: ['--require', './step.cjs'] });
+    server = await startHoldfast({ folder: own, args, nodeArgs: stepClock(own, 10) });
     expect(await overdueDays()).toBe(3);
     await until(() => server.output.includes('audit events are kept longer than configured'), WAIT);
   });
@@ -201,10 +204,7 @@ describe.concurrent('a process with an audit log', () => {
     const server = await startHoldfast({ folder: own, args });
     onTestFinished(() => server.kill());
     const http = new HttpClient(server.url);
-    const stuckSeconds = async (): Promise<number> => {
-      const metrics = await (await fetch(`${server.url}/metrics`)).text();
-      return Number(/^holdfast_audit_stuck_seconds\{stage="log"\} (.*)$/m.exec(metrics)![1]);
-    };
+    const stuckSeconds = (): Promise<number> => metricOfLog(server, 'holdfast_audit_stuck_seconds');
     expect(() => writeFileSync(join(disk, 'other'), new Uint8Array(4 * 1024 * 1024))).toThrow('ENOSPC');
     // The second event makes the follower retry, which a query must not wait for.
     for (const name of ['first', 'second']) {
