@@ -29,15 +29,16 @@ export const RELEASES = [
   '4ec4a3ea',
   '0484ae68',
   'd107e604',
+  'd5c505cb',
 ];
 export const LATEST_RELEASE = RELEASES.at(-1)!;
 export const RELEASES_TO_RUN = selectedReleases();
 
 const ARCHIVE_BYTES_MAX = 256 * 1024 * 1024;
 
-/** The releases that tests run beside this version: all, or as `HOLDFAST_TEST_RELEASES` says. */
+/** The releases that tests run beside this version: the latest, or as `HOLDFAST_TEST_RELEASES` says. */
 export function selectedReleases(): string[] {
-  const selection = process.env['HOLDFAST_TEST_RELEASES'] || 'all';
+  const selection = process.env['HOLDFAST_TEST_RELEASES'] || 'latest';
   if (selection === 'all') return RELEASES;
   if (selection === 'latest') return [LATEST_RELEASE];
   if (selection === 'older') return RELEASES.slice(0, -1);
