@@ -5,6 +5,7 @@
  */
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { killAtExit } from '../../src/cli/dev/servers/children.ts';
@@ -34,7 +35,24 @@ const ALL_LANGUAGES = [
   { language: 'Java', isMissing: javaMissing },
 ] as const;
 
-export const LANGUAGES = ALL_LANGUAGES.filter(({ language }) => !ROUTING || language === 'TypeScript');
+/** `HOLDFAST_TEST_LANGUAGES=Python,Go` selects the languages whose names begin like that. */
+const SELECTED = ROUTING ? ['TypeScript'] : (process.env['HOLDFAST_TEST_LANGUAGES'] ?? '').split(',');
+
+export const LANGUAGES = ALL_LANGUAGES.filter(({ language }) =>
+  SELECTED.some((start) => language.startsWith(start)),
+);
+
+/** The languages whose file in pending/ does not list this feature. */
+export function having(feature: string): Language[] {
+  return LANGUAGES.map(({ language }) => language).filter((language) => {
+    const path = join(import.meta.dirname, 'pending', `${language.split(' ')[0].toLowerCase()}.txt`);
+    return !existsSync(path) || !readFileSync(path, 'utf8').split('\n').includes(feature);
+  });
+}
+
+export function isPending(feature: string): boolean {
+  return having(feature).length < LANGUAGES.length;
+}
 
 export type Language = (typeof LANGUAGES)[number]['language'];
 
@@ -80,9 +98,10 @@ const TTL_MS = 600_000;
 let javaClassPath = '';
 
 export async function buildDrivers(): Promise<void> {
-  if (ROUTING) return;
-  if (!goMissing) await run(join(DRIVERS, 'go'), ['go', 'build', '-o', GO_DRIVER, '.']);
-  if (!javaMissing) javaClassPath = await buildJavaProgram(JAVA_DRIVER);
+  const runs = (wanted: Language): boolean =>
+    LANGUAGES.some(({ language, isMissing }) => language === wanted && !isMissing);
+  if (runs('Go')) await run(join(DRIVERS, 'go'), ['go', 'build', '-o', GO_DRIVER, '.']);
+  if (runs('Java')) javaClassPath = await buildJavaProgram(JAVA_DRIVER);
 }
 
 const COMMANDS: Record<Language, readonly string[]> = {

@@ -17,6 +17,7 @@ import {
   type Client,
   type ClientOptions,
   Driver,
+  having,
   type Held,
   type Language,
   LANGUAGES,
@@ -37,6 +38,7 @@ class Stage {
   authority!: Authority;
   caFile = '';
   server!: HoldfastServer;
+  clusterId = '';
   /** Where relays and taps lead. */
   entry = { port: 0, prefix: '' };
   private nginx: Nginx | undefined;
@@ -52,6 +54,7 @@ class Stage {
     const args = FRONT_BEHIND_NGINX ? ['--front', FRONT_BEHIND_NGINX] : [];
     if (ROUTING) args.push('--direct-routing');
     [this.server] = await Promise.all([startRestored(this.folder.path, args), buildDrivers()]);
+    this.clusterId = await clusterOf(this.server);
     if (FRONT_BEHIND_NGINX)
       this.nginx = await startNginx({ folder: this.folder.path, ports: [this.server.port] });
     this.entry = { port: (this.nginx ?? this.server).port, prefix: this.nginx ? NGINX_PREFIX : '' };
@@ -75,6 +78,10 @@ class Stage {
     await this.server?.kill();
     await this.folder?.remove();
   }
+}
+
+export async function clusterOf({ url }: HoldfastServer): Promise<string> {
+  return (await fetch(`${url}/healthz`)).headers.get('holdfast-cluster')!;
 }
 
 export const stage = new Stage();
@@ -101,6 +108,15 @@ export function scenario(
 ): void {
   if (!LANGUAGES.some(({ language }) => only?.includes(language) ?? true)) return;
   describe.concurrent(title, () => inEachLanguage(play, isSkipped, only));
+}
+
+export function scenarioOf(
+  feature: string,
+  title: string,
+  play: (scene: Scene) => Promise<void>,
+  isSkipped = false,
+): void {
+  scenario(title, play, isSkipped, having(feature));
 }
 
 /** Declares the tests of a scenario in the current suite. */

@@ -42,7 +42,7 @@ export class Tap {
   readonly frames: TappedRequest[][] = [];
   /** The responses and events that the server has sent. */
   messages = 0;
-  /** Makes new connections select the protocols that 0.3.0 knows. */
+  /** Makes new connections select no protocol after v1.0. */
   isOldServer = false;
   /** Acts as a process that responds to pings, but holds renewals or rejects them. */
   renewalFault: 'holds' | 'moving' | undefined;

@@ -10,7 +10,17 @@ import { until } from '../../../harness/patience.ts';
 import { type EtcdCluster, startTestEtcd } from '../../../harness/servers/etcd.ts';
 import { type HoldfastServer, startHoldfast, temporaryFolder } from '../../../harness/servers/holdfast.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
-import { EVENTUALLY, open, scenario, type Scene, stage, untilQueued, WAIT } from '../stage.ts';
+import {
+  clusterOf,
+  EVENTUALLY,
+  open,
+  scenario,
+  scenarioOf,
+  type Scene,
+  stage,
+  untilQueued,
+  WAIT,
+} from '../stage.ts';
 import { Tap } from '../tap.ts';
 
 const BAD_GATEWAY = 'HTTP/1.1 502 Bad Gateway\r\nContent-Length: 0\r\nConnection: close\r\n\r\n';
@@ -39,10 +49,6 @@ afterAll(async () => {
   await folder?.remove();
 });
 
-async function clusterOf({ url }: HoldfastServer): Promise<string> {
-  return (await fetch(`${url}/healthz`)).headers.get('holdfast-cluster')!;
-}
-
 /** Starts proxies in front of the shared server. */
 async function start<Proxy extends { stop(): void }>(
   { onTestFinished }: Scene,
@@ -63,7 +69,7 @@ scenario(
   'a client starts over when its address has long led to another cluster, unless it is pinned',
   async (scene) => {
     const { client, relay, witness, name } = scene;
-    const pinned = await open(scene, { urls: [relay.url], clusterId: await clusterOf(stage.server) });
+    const pinned = await open(scene, { urls: [relay.url], clusterId: stage.clusterId });
     const [lock, kept] = [await client.acquire(`${name}-lost`), await pinned.acquire(`${name}-kept`)];
     await witness.acquire(name);
     const readUntil = await client.watch(name);
@@ -146,28 +152,72 @@ scenario('an address that leads to another cluster is skipped, with a warning', 
   expect((await otherWitness.get(name)).held).toBe(false);
 });
 
-scenario(
-  'a pinned client rejects another cluster from the start, but accepts an older server',
-  async (scene) => {
-    const { name, driver } = scene;
-    const clusterId = await clusterOf(stage.server);
-    await expect(driver.client({ urls: [other.url], clusterId: 'staging' })).rejects.toMatchObject({
-      code: 'bad_request',
-    });
-    const astray = await open(scene, { urls: [other.url], clusterId, timeoutMs: 300 });
-    await until(async () => {
-      const error = await astray.acquire(name).catch((reason) => reason);
-      expect(error.code).toBe('unavailable');
-      return error.message.includes(`not to cluster ${clusterId}`);
-    }, EVENTUALLY);
-    await expect(astray.list({})).rejects.toMatchObject({ code: 'unavailable' });
+scenario('a pinned client rejects another cluster from the start', async (scene) => {
+  const { name, driver } = scene;
+  const { clusterId } = stage;
+  await expect(driver.client({ urls: [other.url], clusterId: 'staging' })).rejects.toMatchObject({
+    code: 'bad_request',
+  });
+  const astray = await open(scene, { urls: [other.url], clusterId, timeoutMs: 300 });
+  await until(async () => {
+    const error = await astray.acquire(name).catch((reason) => reason);
+    expect(error.code).toBe('unavailable');
+    return error.message.includes(`not to cluster ${clusterId}`);
+  }, EVENTUALLY);
+  await expect(astray.list({})).rejects.toMatchObject({ code: 'unavailable' });
+});
 
-    const [tap] = await start(scene, Tap, 1);
-    tap.isOldServer = true;
-    await (await open(scene, { urls: [tap.url], clusterId })).acquire(name);
-    await untilWarned(scene, tap.url, 'does not report its cluster');
+scenarioOf(
+  'cluster',
+  'a new client takes an embedded server only if all its addresses lead to it',
+  async (scene) => {
+    const { name } = scene;
+    const [relay] = await start(scene, Relay, 1);
+    const client = await open(scene, { urls: [other.url, relay.url], timeoutMs: 1_000 });
+    const patient = await open(scene, { urls: [other.url, relay.url] });
+    relay.ownResponse = BAD_GATEWAY;
+    const acquiring = patient.acquire(name);
+    for (const response of [BAD_GATEWAY, undefined]) {
+      relay.ownResponse = response;
+      await until(async () => {
+        const error = await client.acquire(name).catch((reason) => reason);
+        expect(error.code).toBe('unavailable');
+        return error.message.includes('clusterId');
+      }, EVENTUALLY);
+      await expect(client.list({})).rejects.toMatchObject({ code: 'unavailable' });
+    }
+    for (const witness of [scene.witness, otherWitness]) expect((await witness.get(name)).held).toBe(false);
+
+    relay.toPort = other.port;
+    relay.reset();
+    await (await acquiring).release();
   },
 );
+
+scenarioOf(
+  'cluster',
+  'a new client waits for a slow server on etcd, even if stray servers are the majority',
+  async (scene) => {
+    const [slow, stray, dead] = await start(scene, Relay, 3);
+    Object.assign(slow, { toPort: onEtcd.port, delayMs: 300 });
+    stray.toPort = other.port;
+    dead.ownResponse = BAD_GATEWAY;
+    for (const [i, third] of [stray, dead].entries()) {
+      const client = await open(scene, { urls: [other.url, third.url, slow.url] });
+      await client.acquire(`${scene.name}-${i}`);
+      expect((await otherWitness.get(`${scene.name}-${i}`)).held).toBe(false);
+    }
+  },
+  etcdMissing,
+);
+
+scenarioOf('old-servers', 'a server with only the first protocol is called too old', async (scene) => {
+  const [tap] = await start(scene, Tap, 1);
+  tap.isOldServer = true;
+  const client = await open(scene, { urls: [tap.url] });
+  await expect(client.acquire(scene.name)).rejects.toMatchObject({ code: 'server_too_old' });
+  expect(tap.acquired('name').size).toBe(0);
+});
 
 for (const fault of ['holds', 'moving'] as const) {
   scenario(`a process whose renewals fail (${fault}) costs no lock and no position`, async (scene) => {
@@ -247,7 +297,10 @@ scenario('clients spread among equally near addresses, and pass over a distant o
   scene.onTestFinished(() => detour.stop());
   detour.delayMs = 1_000;
   for (let i = 0; i < 36; i++) {
-    const client = await scene.driver.client({ urls: [detour, ...near].map(({ url }) => url) });
+    const client = await scene.driver.client({
+      urls: [detour, ...near].map(({ url }) => url),
+      clusterId: stage.clusterId,
+    });
     await client.acquire(`${scene.name}-${i}`);
     await client.close();
   }
@@ -261,7 +314,10 @@ scenario('one string may list several addresses, as HOLDFAST_URL does', async (s
   const taps = await start(scene, Tap, 2);
   for (const down of taps) {
     for (const tap of taps) tap.isDown = tap === down;
-    const client = await open(scene, { urls: [taps.map(({ url }) => url).join()] });
+    const client = await open(scene, {
+      urls: [taps.map(({ url }) => url).join()],
+      clusterId: stage.clusterId,
+    });
     await (await client.acquire(scene.name)).release();
   }
 });

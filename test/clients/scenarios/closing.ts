@@ -1,7 +1,8 @@
 /** Closing a client must not hand a lock on while its work is still stopping. */
 import { expect } from 'vitest';
 import { pause } from '../../../harness/servers/holdfast.ts';
-import { scenario, untilFree, untilQueued, WAIT } from '../stage.ts';
+import { Driver } from '../driver.ts';
+import { scenario, scenarioOf, stage, untilFree, untilQueued, WAIT } from '../stage.ts';
 
 const PATIENTLY = { graceMs: 3_600_000 };
 
@@ -22,14 +23,53 @@ scenario('close waits for holders, and renews their claims meanwhile', async ({ 
   await closing;
 });
 
-scenario('by default, close gives a lock in use two seconds', async ({ client, witness, name }) => {
-  const lock = await (await client.session()).acquire(name);
-  await lock.remainingMs();
-  const startedAt = performance.now();
-  const closing = client.close({});
-  await witness.elect(name);
-  expect(performance.now() - startedAt).toBeGreaterThan(1_900);
-  await closing;
+scenarioOf(
+  'close',
+  'close returns after two seconds, but a lock in use is renewed until its release',
+  async (scene) => {
+    const { client, relay, witness, name } = scene;
+    const session = await client.session(3_000);
+    const names = [name, `${name}/in-session`];
+    const locks = [await client.acquire(names[0], { ttlMs: 3_000 }), await session.acquire(names[1])];
+    for (const lock of locks) await lock.remainingMs();
+    const startedAt = performance.now();
+    await client.close({});
+    expect(performance.now() - startedAt).toBeGreaterThan(1_900);
+    relay.reset();
+    await pause(3_500);
+    for (const [i, lock] of locks.entries()) {
+      expect((await witness.get(names[i])).held).toBe(true);
+      expect(await lock.lost()).toBe('closed');
+      await expect(lock.release()).rejects.toMatchObject({ code: 'lock_lost', reason: 'closed' });
+      await untilFree(names[i]);
+    }
+  },
+);
+
+scenarioOf(
+  'close',
+  'a lock in use can be released or kept after close has returned',
+  async ({ client, witness, name }) => {
+    const locks = [await client.acquire(name), await client.acquire(`${name}/kept`)];
+    for (const lock of locks) await lock.remainingMs();
+    await client.close();
+    expect((await witness.get(name)).held).toBe(true);
+    await expect(locks[0].release()).rejects.toMatchObject({ code: 'lock_lost', reason: 'closed' });
+    await untilFree(name);
+    await locks[1].release({ keepMs: 3_600_000 });
+    expect((await witness.get(`${name}/kept`)).holders[0].expiresInMs).toBeGreaterThan(600_000);
+  },
+);
+
+scenarioOf('close', 'a lock that outlasts close does not keep the process alive', async (scene) => {
+  const { driver, witness, name, onTestFinished } = scene;
+  const leaving = new Driver(driver.language, stage.caFile);
+  onTestFinished(() => leaving.stop());
+  const client = await leaving.client({ urls: [stage.server.url] });
+  await (await client.acquire(name)).remainingMs();
+  await client.close();
+  expect((await witness.get(name)).held).toBe(true);
+  expect(await leaving.finish()).toBe(0);
 });
 
 scenario('close ends calls, signals the loss and releases', async ({ client, name }) => {

@@ -1,27 +1,25 @@
 /** Requests that are sent twice, and whose first copy arrives late. */
 import { expect } from 'vitest';
 import type { Held } from '../driver.ts';
-import { expectEndsFirst, scenario, tapped, EVENTUALLY, untilQueued, WAIT } from '../stage.ts';
+import { expectEndsFirst, scenario, scenarioOf, tapped, EVENTUALLY, untilQueued, WAIT } from '../stage.ts';
 import { until } from '../../../harness/patience.ts';
 
 const SHORT_MS = 300_000;
 const LONG_MS = 3_600_000;
 
-scenario("a late renewal can't shorten a lock unnoticed, even after handovers", async (scene) => {
+scenarioOf('adopt', "a late renewal of an earlier holder can't shorten an adopted lock", async (scene) => {
   const { witness, name } = scene;
   const { tap, client } = await tapped(scene);
-  const original = (await witness.acquire(name)).detach();
+  const first = await client.acquire(name);
   const withheld = tap.withhold(({ op, ttlMs }) => op === 'renew' && ttlMs === SHORT_MS);
-  const handle = await (await client.adopt({ ...original, ttlMs: SHORT_MS })).detach();
-  expect(handle).toEqual({ ...original, ttlMs: SHORT_MS, pendingTtlMs: SHORT_MS });
-
-  const lock = await scene.client.adopt({ ...handle, ttlMs: LONG_MS });
-  const isShort = async () => (await witness.get(name)).holders[0].expiresInMs <= SHORT_MS;
-  expect(await isShort()).toBe(false);
+  await first.renew({ ttlMs: SHORT_MS });
+  const lock = await scene.client.adopt({ ...(await first.detach()), ttlMs: LONG_MS });
+  const { messages } = tap;
   (await withheld)();
-  await until(isShort, EVENTUALLY);
+  await until(() => tap.messages > messages, EVENTUALLY);
+  expect(await lock.remainingMs()).toBeGreaterThan(SHORT_MS);
   await expectEndsFirst(lock, name);
-  expect(await lock.detach()).toEqual(handle);
+  expect((await witness.get(name)).holders[0].expiresInMs).toBeGreaterThan(SHORT_MS);
 });
 
 scenario('a TTL that its holder had to send twice stays pending', async (scene) => {
@@ -56,26 +54,28 @@ scenario('a shorter TTL counts before its response, also in a handle', async (sc
   expect(await lock.detach()).toMatchObject({ ttlMs: SHORT_MS, pendingTtlMs: SHORT_MS });
 });
 
-scenario('a lock is renewed in time for the shortest pending TTL', async ({ client, witness, name }) => {
+scenarioOf('adopt', 'of two adopters, exactly one gets the lock', async ({ client, witness, name }) => {
   const handle = (await witness.acquire(name)).detach();
-  await expect(client.adopt({ ...handle, pendingTtlMs: -1 })).rejects.toMatchObject({ code: 'bad_request' });
-  const lock = await client.adopt({ ...handle, pendingTtlMs: 3_000 });
-  const endAt = performance.now() + 3_200;
-  await until(async () => {
-    expect(await lock.remainingMs()).toBeLessThan(3_000);
-    return performance.now() > endAt;
-  }, EVENTUALLY);
-  await lock.release();
+  const results = await Promise.allSettled([client.adopt(handle), client.adopt(handle)]);
+  const [lock, ...others] = results.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []));
+  expect([lock.fencingToken, others]).toEqual([handle.fencingToken, []]);
+  await expect(client.adopt(handle)).rejects.toMatchObject({ code: 'lock_lost', reason: 'not_held' });
+  await expect(witness.release(name, handle.lockToken)).rejects.toMatchObject({ code: 'not_held' });
+  await lock.renew();
+  await (await client.adopt(await lock.detach())).release();
 });
 
-scenario('adopt sends a TTL only to change it, and then trusts the response', async (scene) => {
+scenarioOf('adopt', 'an adopt whose response is lost is retried, and gets the lock', async (scene) => {
+  const { witness, name } = scene;
   const { tap, client } = await tapped(scene);
-  const handle = (await scene.witness.acquire(scene.name)).detach();
-  expect(await (await client.adopt(handle)).detach()).toEqual(handle);
-  expect(tap.requests.filter(({ ttlMs }) => ttlMs)).toEqual([]);
-  const shorter = { ...handle, ttlMs: SHORT_MS };
-  expect(await (await client.adopt(shorter)).detach()).toEqual(shorter);
-  expect(await (await client.adopt({ ...handle, ttlMs: LONG_MS })).remainingMs()).toBeGreaterThan(SHORT_MS);
+  const handle = (await witness.acquire(name)).detach();
+  await client.get(name);
+  tap.dropsResponses = true;
+  const adopting = client.adopt(handle);
+  await until(async () => !(await witness.verify(name, { lockToken: handle.lockToken })).current, EVENTUALLY);
+  tap.breakLinks();
+  tap.dropsResponses = false;
+  await (await adopting).release();
 });
 
 scenario('a release says "sent once" only if no copy of its acquire can arrive', async (scene) => {
@@ -96,9 +96,4 @@ scenario('a release says "sent once" only if no copy of its acquire can arrive',
   expect(await release(await (await client.session()).acquire(name))).toEqual([false]);
   void tap.withhold(({ op }) => op === 'acquire');
   expect(await release(await client.acquire(name))).toEqual([false]);
-
-  const last = await client.acquire(name);
-  tap.isOldServer = true;
-  void tap.withhold(({ op }) => op === 'release');
-  expect(await release(last)).toEqual([true, false]);
 });

@@ -32,7 +32,7 @@ scenario('after a silent cut, locks and waits go on at another URL', async (scen
   const { driver, relay, witness, name, onTestFinished } = scene;
   const spare = await Relay.start(stage.entry.port, stage.entry.prefix);
   spare.ownResponse = proxyResponse('503 Service Unavailable');
-  const client = await driver.client({ urls: [spare.url, relay.url] });
+  const client = await driver.client({ urls: [spare.url, relay.url], clusterId: stage.clusterId });
   onTestFinished(() => client.close().finally(() => spare.stop()));
   const lock = await client.acquire(name);
   const first = client.acquire(name, WAIT);

@@ -1,24 +1,18 @@
 /** Several locks or none, when callers compete. */
 import { describe, expect } from 'vitest';
 import { until } from '../../../harness/patience.ts';
-import { provideRelease, RELEASES_TO_RUN } from '../../../harness/servers/release.ts';
 import type { Client, Held, Session } from '../driver.ts';
 import {
   EVENTUALLY,
   namesBelow,
   scenario,
   type Scene,
-  stage,
   tapped,
   untilFree,
   untilQueued,
-  useServer,
   WAIT,
 } from '../stage.ts';
 import type { Tap } from '../tap.ts';
-import { isMissing } from '../toolchains.ts';
-
-const RELEASE_0_8_0 = '4ec4a3ea';
 
 async function expectOneWinner(groups: readonly Promise<Held>[]): Promise<void> {
   const outcomes = await Promise.allSettled(groups);
@@ -100,9 +94,9 @@ const PLAYS: Record<string, (scene: Scene, caller: OpenCaller) => Promise<void>>
   },
 };
 
-function groupScenarios(where: string, isInSession: boolean, entry = () => stage.entry): void {
+function groupScenarios(where: string, isInSession: boolean): void {
   async function caller(scene: Scene): ReturnType<OpenCaller> {
-    const { tap, client } = await tapped(scene, undefined, entry());
+    const { tap, client } = await tapped(scene);
     return { tap, client, locker: isInSession ? await client.session() : client };
   }
   for (const [title, play] of Object.entries(PLAYS))
@@ -129,13 +123,5 @@ describe('groups', () => {
     await client.close();
     await expect(waiting).rejects.toMatchObject({ code: 'closed' });
     for (const one of names.toSpliced(2, 1)) await untilFree(one);
-  });
-
-  if (!RELEASES_TO_RUN.includes(RELEASE_0_8_0)) return;
-  describe.skipIf(isMissing('RELEASE')).concurrent('with a server of 0.8.0', () => {
-    const older = useServer(async () => ({ program: (await provideRelease(RELEASE_0_8_0)).path }));
-    const entry = () => ({ port: older().port, prefix: '' });
-    groupScenarios('with TTLs', false, entry);
-    groupScenarios('in sessions', true, entry);
   });
 });

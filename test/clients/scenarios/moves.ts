@@ -71,27 +71,23 @@ scenario('a client moves to the URL whose server is lighter', async (scene) => {
   expect(heavy.used).toHaveLength(0);
 });
 
-scenario(
-  'a client stays if the other server is as heavy, in another region, older or down',
-  async (scene) => {
-    const [client, tap] = await behindTaps(scene);
+scenario('a client stays if the other server is as heavy, in another region or down', async (scene) => {
+  const [client, tap] = await behindTaps(scene);
+  await client.get(scene.name);
+  for (const other of [
+    { process: { load: 90, region: 'eu' } },
+    { process: { load: 0, region: 'us' } },
+    { isDown: true },
+  ]) {
+    Object.assign(tap, other);
+    const before = tap.handshakes;
+    await askUntil(tap, () => tap.handshakes > before + 1);
+    await until(() => tap.openLinks === 1, EVENTUALLY);
     await client.get(scene.name);
-    for (const other of [
-      { process: { load: 90, region: 'eu' } },
-      { process: { load: 0, region: 'us' } },
-      { process: undefined, isOldServer: true },
-      { isDown: true },
-    ]) {
-      Object.assign(tap, other);
-      const before = tap.handshakes;
-      await askUntil(tap, () => tap.handshakes > before + 1);
-      await until(() => tap.openLinks === 1, EVENTUALLY);
-      await client.get(scene.name);
-      expect(tap.used, JSON.stringify(other)).toHaveLength(1);
-    }
-    expect(scene.driver.stderr).not.toContain(new URL(tap.url).host);
-  },
-);
+    expect(tap.used, JSON.stringify(other)).toHaveLength(1);
+  }
+  expect(scene.driver.stderr).not.toContain(new URL(tap.url).host);
+});
 
 scenario('overload makes a client back off, and not change servers', async (scene) => {
   const { name } = scene;

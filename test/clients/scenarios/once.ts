@@ -1,17 +1,14 @@
 /** `once`: a firing runs until it has succeeded, and never again. */
-import { createHash } from 'node:crypto';
-import { mkdtemp, writeFile } from 'node:fs/promises';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { makeKey } from '../../../src/platform/config/access/keys.ts';
 import { until } from '../../../harness/patience.ts';
-import { startTestEtcd } from '../../../harness/servers/etcd.ts';
 import { pause, startHoldfast } from '../../../harness/servers/holdfast.ts';
 import { holdfast } from '../../cli/command.ts';
 import { useFolder } from '../../folder.ts';
-import { etcdMissing } from '../../servers/missing/etcd.ts';
-import { type Client, Driver } from '../driver.ts';
-import { EVENTUALLY, scenario, stage, tapped, untilFree, untilQueued } from '../stage.ts';
+import { type Client, Driver, isPending } from '../driver.ts';
+import { EVENTUALLY, scenario, scenarioOf, stage, tapped, untilFree, untilQueued } from '../stage.ts';
 
 const HOUR_MS = 3_600_000;
 const PATIENTLY = { graceMs: HOUR_MS };
@@ -24,47 +21,78 @@ async function runs(client: Client, name: string, key: string): Promise<boolean>
   return firing.ran;
 }
 
-async function rememberedMs(marker: string): Promise<number | undefined> {
-  return (await stage.witness.get(marker)).holders[0]?.expiresInMs;
+/** The service's records of a job, newest first. */
+async function firingsOf(name: string): Promise<{ key: string; outcome: string; attempts: number }[]> {
+  const response = await fetch(`${stage.server.url}/v1/jobs/${encodeURIComponent(name)}`);
+  return ((await response.json()) as { firings: [] }).firings;
 }
 
-scenario('once: after a failure the next caller runs, and the rest stand by', async ({ client, name }) => {
-  const first = await client.once(name, 'monday');
-  await first.started();
-  const second = await client.once(name, 'monday');
-  await untilQueued(name, 1);
-  const third = await client.once(name, 'monday');
-  await untilQueued(name, 2);
-  await first.fail();
-  await expect(first.ran).rejects.toThrow(/the work failed/);
-  await second.started();
-  await second.finish();
-  expect([await second.ran, await third.ran, await runs(client, name, 'monday')]).toEqual([
-    true,
-    false,
-    false,
-  ]);
-  expect(await rememberedMs(`${name}#once=monday`)).toBeGreaterThan(23 * HOUR_MS);
-  expect(await runs(client, name, 'tuesday')).toBe(true);
-  await untilFree(name);
-});
+async function untilRecorded(name: string, outcome: string): Promise<void> {
+  await until(async () => (await firingsOf(name))[0]?.outcome === outcome, EVENTUALLY);
+}
 
-scenario('once: a caller that stands by does not wait for the next firing', async ({ client, name }) => {
-  const monday = await client.once(name, 'monday');
-  await monday.started();
-  const tuesday = await client.once(name, 'tuesday');
-  await untilQueued(name, 1);
-  const standby = await client.once(name, 'monday');
-  await untilQueued(name, 2);
-  await monday.finish();
-  await tuesday.started();
-  expect([await standby.ran, await runs(client, name, 'monday')]).toEqual([false, false]);
-  await untilQueued(name, 0);
-  await tuesday.finish();
-  expect(await tuesday.ran).toBe(true);
-});
+/** Unlike a lock's signal, this does not count as noticing the loss. */
+async function untilClosing(client: Client): Promise<void> {
+  await until(
+    () =>
+      client.get('any').then(
+        () => false,
+        ({ code }) => code === 'closed',
+      ),
+    EVENTUALLY,
+  );
+}
 
-scenario(
+scenarioOf(
+  'once',
+  'once: after a failure the next caller runs, and the rest stand by',
+  async ({ client, name }) => {
+    const first = await client.once(name, 'monday');
+    await first.started();
+    const second = await client.once(name, 'monday');
+    await untilQueued(name, 1);
+    const third = await client.once(name, 'monday');
+    await untilQueued(name, 2);
+    await first.fail();
+    await expect(first.ran).rejects.toThrow(/the work failed/);
+    await second.started();
+    await second.finish();
+    expect([await second.ran, await third.ran, await runs(client, name, 'monday')]).toEqual([
+      true,
+      false,
+      false,
+    ]);
+    expect(await runs(client, name, 'tuesday')).toBe(true);
+    expect(await firingsOf(name)).toMatchObject([
+      { key: 'tuesday', outcome: 'succeeded', attempts: 1 },
+      { key: 'monday', outcome: 'succeeded', attempts: 2 },
+    ]);
+    const held = await client.list({ prefix: name });
+    expect(held.filter((lock) => lock.name === name || lock.name.includes('monday'))).toEqual([]);
+  },
+);
+
+scenarioOf(
+  'once',
+  'once: a caller that stands by does not wait for the next firing',
+  async ({ client, name }) => {
+    const monday = await client.once(name, 'monday');
+    await monday.started();
+    const tuesday = await client.once(name, 'tuesday');
+    await untilQueued(name, 1);
+    const standby = await client.once(name, 'monday');
+    await untilQueued(name, 2);
+    await monday.finish();
+    await tuesday.started();
+    expect([await standby.ran, await runs(client, name, 'monday')]).toEqual([false, false]);
+    await untilQueued(name, 0);
+    await tuesday.finish();
+    expect(await tuesday.ran).toBe(true);
+  },
+);
+
+scenarioOf(
+  'once',
   'once: a wait that ends is no success, and nor is a lost lock',
   async ({ client, witness, name }) => {
     const first = await client.once(name, 'monday');
@@ -81,55 +109,65 @@ scenario(
   },
 );
 
-scenario('once: a success is forgotten after its keep', async ({ client, name }) => {
+scenarioOf('once', 'once: a success is forgotten after its keep', async ({ client, name }) => {
   const first = await client.once(name, 'monday', { keepMs: 1_000 });
   await first.finish();
   expect(await first.ran).toBe(true);
-  await untilFree(`${name}#once=monday`);
-  expect(await runs(client, name, 'monday')).toBe(true);
+  await until(() => runs(client, name, 'monday'), EVENTUALLY);
 });
 
-scenario('once: work that finishes during close is recorded', async ({ client, name }) => {
-  const firing = await client.once(name, 'monday');
-  const lock = await firing.started();
-  const closing = client.close(PATIENTLY);
-  expect(await lock.lost()).toBe('closed');
-  await firing.finish();
-  expect(await firing.ran).toBe(true);
-  await closing;
-  expect(await rememberedMs(`${name}#once=monday`)).toBeGreaterThan(HOUR_MS);
-  await untilFree(name);
-});
+for (const [when, graceMs] of [
+  ['during close', HOUR_MS],
+  ['after close has returned', 0],
+] as const) {
+  scenarioOf(
+    'once',
+    `once: work that finishes ${when}, unaware of it, has succeeded`,
+    async ({ client, name }) => {
+      const firing = await client.once(name, 'monday');
+      await firing.started();
+      const closing = client.close({ graceMs });
+      await (graceMs ? untilClosing(client) : closing);
+      await firing.finish();
+      expect(await firing.ran).toBe(true);
+      await closing;
+      expect(await firingsOf(name)).toMatchObject([{ outcome: 'succeeded' }]);
+      await untilFree(name);
+    },
+  );
+}
 
-scenario('once: work that stops at close, or outlasts it, is not recorded', async ({ client, name }) => {
-  const names = [`${name}/stops`, `${name}/outlasts`];
-  const [stops, outlasts] = await Promise.all(names.map((one) => client.once(one, 'monday')));
-  const [lock] = await Promise.all([stops.started(), outlasts.started()]);
-  const closing = client.close({ graceMs: 1_000 });
-  await lock.lost();
-  await stops.fail();
-  await closing;
-  await outlasts.finish();
-  await expect(stops.ran).rejects.toThrow();
-  await expect(outlasts.ran).rejects.toMatchObject({ code: 'lock_lost', reason: 'closed' });
-  for (const one of names) expect(await rememberedMs(`${one}#once=monday`)).toBeUndefined();
-});
+scenarioOf(
+  'once',
+  'once: work that has seen the signal of close has failed, even if it returns',
+  async ({ client, name }) => {
+    const names = [`${name}/throws`, `${name}/returns`];
+    const [throws, returns] = await Promise.all(names.map((one) => client.once(one, 'monday')));
+    const locks = await Promise.all([throws.started(), returns.started()]);
+    const closing = client.close(PATIENTLY);
+    for (const lock of locks) expect(await lock.lost()).toBe('closed');
+    await throws.fail();
+    await returns.finish();
+    await expect(throws.ran).rejects.toThrow();
+    await expect(returns.ran).rejects.toMatchObject({ code: 'lock_lost', reason: 'closed' });
+    await closing;
+    for (const one of names) await untilRecorded(one, 'failed');
+  },
+);
 
-scenario('once: the record survives a lost response', async (scene) => {
+scenarioOf('once', 'once: the record survives a lost response', async (scene) => {
   const { tap, client } = await tapped(scene);
   const firing = await client.once(scene.name, 'monday');
   await firing.started();
   tap.dropsResponses = true;
   await firing.finish();
-  const marker = `${scene.name}#once=monday`;
-  await until(async () => (await scene.witness.get(marker)).held, EVENTUALLY);
+  await untilRecorded(scene.name, 'succeeded');
   tap.breakLinks();
   tap.dropsResponses = false;
   expect(await firing.ran).toBe(true);
-  expect(await rememberedMs(marker)).toBeGreaterThan(HOUR_MS);
 });
 
-scenario('once: a record that is rejected is an error', async (scene) => {
+scenarioOf('once', 'once: a record that is rejected is an error', async (scene) => {
   const { tap, client } = await tapped(scene);
   const firing = await client.once(scene.name, 'monday');
   await firing.started();
@@ -138,36 +176,39 @@ scenario('once: a record that is rejected is an error', async (scene) => {
   await expect(firing.ran).rejects.toMatchObject({ code: 'not_recorded' });
 });
 
-scenario('once: outages longer than the timeout end neither the wait nor the record', async (scene) => {
-  const { tap, client } = await tapped(scene, 1_000);
-  const outage = async (): Promise<void> => {
-    await pause(1_500);
-    tap.isDown = false;
-  };
-  tap.goDown();
-  const firing = await client.once(scene.name, 'monday');
-  await outage();
-  await Promise.race([firing.started(), firing.ran]);
-  tap.goDown();
-  await firing.finish();
-  await outage();
-  expect(await firing.ran).toBe(true);
-});
+scenarioOf(
+  'once',
+  'once: outages longer than the timeout end neither the wait nor the record',
+  async (scene) => {
+    const { tap, client } = await tapped(scene, 1_000);
+    const outage = async (): Promise<void> => {
+      await pause(1_500);
+      tap.isDown = false;
+    };
+    tap.goDown();
+    const firing = await client.once(scene.name, 'monday');
+    await outage();
+    await Promise.race([firing.started(), firing.ran]);
+    tap.goDown();
+    await firing.finish();
+    await outage();
+    expect(await firing.ran).toBe(true);
+  },
+);
 
-scenario('once: invalid arguments fail before the work', async ({ client, name }) => {
+scenarioOf('once', 'once: invalid arguments fail before the work', async ({ client, name }) => {
   const calls = [
     client.once(name, ''),
     client.once(name, 'line\nbreak'),
     client.once(name, 'é'.repeat(257)),
     client.once(name, 'monday', { keepMs: 999 }),
-    client.once(`${name}#once=monday`, 'tuesday'),
     client.once('n'.repeat(513), 'monday'),
   ];
   for (const { ran } of await Promise.all(calls))
     await expect(ran).rejects.toMatchObject({ code: 'bad_request' });
 });
 
-scenario('once: a process that dies at its work leaves the firing to the next', async (scene) => {
+scenarioOf('once', 'once: a process that dies at its work leaves the firing to the next', async (scene) => {
   const { client, driver, name, onTestFinished } = scene;
   const doomed = new Driver(driver.language, stage.caFile);
   onTestFinished(() => doomed.stop());
@@ -190,10 +231,10 @@ scenario('a lock that is kept during close stays held', async ({ client, relay, 
   await closing;
   for (const one of held) await one.release();
   for (const kept of [name, `${name}/a`, `${name}/b`])
-    expect(await rememberedMs(kept)).toBeGreaterThan(HOUR_MS / 2);
+    expect((await stage.witness.get(kept)).holders[0].expiresInMs).toBeGreaterThan(HOUR_MS / 2);
 });
 
-describe.concurrent('once between languages', () => {
+describe.skipIf(isPending('once')).concurrent('once between languages', () => {
   test('the clients and the command agree on one firing', async ({ task }) => {
     const name = task.id;
     const clients = await stage.clients();
@@ -213,53 +254,20 @@ describe.concurrent('once between languages', () => {
     expect(await standby).toMatchObject({ code: 0, stdout: '', stderr: '' });
   });
 
-  test('all give a marker the same name, also at the limits', async ({ task }) => {
+  test('all agree on names and keys at the limits', async ({ task }) => {
     const clients = await stage.clients();
-    const padded = (bytes: number): string => task.id.padEnd(bytes, 'n');
-    const hashed = (head: string, name: string, key: string) => {
-      const digest = createHash('sha256').update(`${name}#once=${key}`).digest('hex');
-      return { name, key, marker: `${head}#once~${digest}` };
-    };
+    const longest = task.id.padEnd(512, 'n');
     const cases = [
-      { name: `${task.id}/é`, key: 'a#once=b 😀:{}%', marker: `${task.id}/é#once=a#once=b 😀:{}%` },
-      { name: padded(500), key: '123456', marker: `${padded(500)}#once=123456` },
-      hashed(padded(442), padded(500), '1234567'),
-      hashed(padded(442), padded(512), 'k'.repeat(512)),
-      hashed(padded(442), padded(512), `${'k'.repeat(511)}l`),
-      // The head ends in the middle of a character.
-      hashed(padded(439), `${padded(439)}😀`, '😀'.repeat(128)),
-      hashed(`@${task.id}`, `@${task.id}`, '03:00'),
+      [`${task.id}/é#once`, 'a=b 😀:{}%'],
+      [longest, 'k'.repeat(512)],
+      [longest, `${'k'.repeat(511)}l`],
+      [longest, '😀'.repeat(128)],
     ];
-    for (const [i, { name, key, marker }] of cases.entries()) {
+    for (const [i, [name, key]] of cases.entries()) {
       expect(await runs(clients[i % clients.length], name, key)).toBe(true);
-      expect(await rememberedMs(marker)).toBeGreaterThan(HOUR_MS);
+      expect((await firingsOf(name))[0]).toMatchObject({ key });
       for (const client of clients) expect(await runs(client, name, key)).toBe(false);
     }
-  });
-
-  test.skipIf(etcdMissing)("a marker is in its job's place", async ({ onTestFinished }) => {
-    const etcds = await Promise.all([startTestEtcd(), startTestEtcd()]);
-    for (const etcd of etcds) onTestFinished(() => etcd.stop());
-    const places = ['global', 'eu'].map((name) => ({ name, regions: ['home'] }));
-    const shards = places.map(({ name }, i) => {
-      return { name, place: name, engine: 'etcd', endpoints: { home: etcds[i].endpoints } };
-    });
-    const own = await mkdtemp(join(folder, 'places-'));
-    await writeFile(join(own, 'places.yaml'), JSON.stringify({ places, shards }));
-    const server = await startHoldfast({
-      folder: own,
-      args: ['--shards', 'places.yaml', '--region', 'home'],
-    });
-    onTestFinished(() => server.kill());
-    const clients = await stage.clients([server.url]);
-    onTestFinished(async () => void (await Promise.all(clients.map((client) => client.close()))));
-    const names = ['@eu:report', '@eu:'.padEnd(512, 'n'), '@eu', 'report'];
-    for (const name of names) {
-      const results = await Promise.all(clients.map((client) => runs(client, name, '03:00')));
-      expect(results.filter(Boolean)).toHaveLength(1);
-    }
-    const inPlace = await clients[0].list({ prefix: '@eu:' });
-    expect(inPlace.filter(({ name }) => name.includes('#once'))).toHaveLength(2);
   });
 
   test('a key with a prefix and the right lock is enough, also across a restart', async (context) => {

@@ -23,8 +23,7 @@ scenario('renewals and releases share no frame with new work', async (scene) => 
 
 scenario('a renewal that times out behind others is never sent', async (scene) => {
   const { tap, client } = await tapped(scene, 1_000);
-  const handle = (await scene.witness.acquire(scene.name)).detach();
-  const lock = await until(() => client.adopt(handle), { ...EVENTUALLY, failFast: false });
+  const lock = await until(() => client.acquire(scene.name), { ...EVENTUALLY, failFast: false });
   tap.renewalFault = 'holds';
   const renewals = Array.from({ length: 30 }, (_, i) => lock.renew({ ttlMs: 600_001 + i }));
   for (const renewal of renewals) await expect(renewal).rejects.toMatchObject({ code: 'unavailable' });
