@@ -7,7 +7,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { Holdfast } from 'holdfast/client';
-import { fenceRequests } from 'holdfast/fence';
+import { fenceRequests, MemoryTokens } from 'holdfast/fence';
 
 const [, file, workerName, storageUrl] = process.argv;
 await (workerName ? worker(workerName) : storage());
@@ -15,7 +15,8 @@ await (workerName ? worker(workerName) : storage());
 /** The protected resource. It never talks to Holdfast: it only remembers the highest token. */
 async function storage() {
   let document = '';
-  const fence = fenceRequests({ resource: () => 'document' });
+  // The tokens must last as long as the data. For data on disk, use PostgresTokens or RedisTokens.
+  const fence = fenceRequests({ resource: () => 'document', store: new MemoryTokens() });
   const server = createServer((request, response) => {
     fence(request, response, () => {
       void text(request).then((body) => response.end((document = body)));

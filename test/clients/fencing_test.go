@@ -11,6 +11,7 @@ import (
 	_ "github.com/lib/pq"
 )
 
+// The old holder reads, the new holder reads, the old one writes, and the new one writes.
 func TestALateWriteIsRejected(t *testing.T) {
 	db, err := sql.Open("postgres", os.Getenv("DATABASE_URL"))
 	if err != nil {
@@ -18,20 +19,35 @@ func TestALateWriteIsRejected(t *testing.T) {
 	}
 	defer db.Close()
 	if _, err := db.Exec(`CREATE TABLE accounts (id int, balance int, fencing_token bigint NOT NULL DEFAULT 0);
-		INSERT INTO accounts (id) VALUES (7)`); err != nil {
+		INSERT INTO accounts (id, balance) VALUES (7, 100)`); err != nil {
 		t.Fatal(err)
 	}
-	writes := []struct {
-		fence uint64
-		want  error
-	}{{1, nil}, {1<<53 - 1, nil}, {1<<53 - 1, nil}, {1<<53 - 2, ErrStale}}
-	for balance, write := range writes {
-		if err := SetBalance(context.Background(), db, write.fence, 7, balance); !errors.Is(err, write.want) {
-			t.Fatalf("write %d: got %v, want %v", balance, err, write.want)
+	const oldFence, newFence = 1<<53 - 2, 1<<53 - 1
+	ctx := context.Background()
+	oldHasRead, newHasRead, late := make(chan bool), make(chan bool), make(chan error)
+	go func() {
+		late <- ChangeBalance(ctx, db, oldFence, 7, func(balance int) int {
+			close(oldHasRead)
+			<-newHasRead
+			return balance + 10
+		})
+	}()
+	select {
+	case <-oldHasRead:
+	case err := <-late:
+		t.Fatalf("the old holder could not read: %v", err)
+	}
+	if err := ChangeBalance(ctx, db, newFence, 7, func(balance int) int {
+		close(newHasRead)
+		if err := <-late; !errors.Is(err, ErrStale) {
+			t.Errorf("the late write: got %v, want %v", err, ErrStale)
 		}
+		return balance + 25
+	}); err != nil {
+		t.Fatal(err)
 	}
 	var balance int
-	if err := db.QueryRow("SELECT balance FROM accounts").Scan(&balance); err != nil || balance != 2 {
+	if err := db.QueryRow("SELECT balance FROM accounts").Scan(&balance); err != nil || balance != 125 {
 		t.Fatalf("the balance is %d, error %v", balance, err)
 	}
 }

@@ -52,6 +52,18 @@ function goProgramOf(fragments: readonly string[]): string {
     }`;
 }
 
+/** The old holder reads, the new holder reads, the old one writes, and the new one writes. */
+const RACING_DEPOSITS = `
+from concurrent.futures import ThreadPoolExecutor
+from threading import Event
+old_has_read, new_has_read = Event(), Event()
+def add_10(balance): old_has_read.set(); new_has_read.wait(); return balance + 10
+def add_25(balance): new_has_read.set(); assert not late.result(); return balance + 25
+late = ThreadPoolExecutor().submit(change_balance, db, 7, 2**53 - 2, add_10)
+old_has_read.wait()
+assert change_balance(db, 7, 2**53 - 1, add_25)
+assert db.execute("SELECT balance FROM accounts").fetchall() == [(150,)]`;
+
 describe.skipIf(pythonMissing).concurrent('Python', () => {
   const python = (...args: string[]): Promise<string> => run(PYTHON_CLIENT, [PYTHON, '-m', ...args]);
 
@@ -68,7 +80,9 @@ describe.skipIf(pythonMissing).concurrent('Python', () => {
       const program = [...blocks, last].join('\n');
       return run(folder.path, [PYTHON, '-c', program], { PYTHONPATH: site });
     };
-    expect((await outputOf('docs/guides/python.md', 'test_send_all()')).split('\n')).toEqual([
+    expect(
+      (await outputOf('docs/guides/python.md', `test_send_all()\n${RACING_DEPOSITS}`)).split('\n'),
+    ).toEqual([
       expect.stringMatching(/^saving order-1 with fencing token \d{16}$/),
       'building with one of 10 permits',
       'shipping under order/42',

@@ -3,9 +3,9 @@
  * all call it in the same way.
  *
  * Another writer could slip in between the check and the handler's write, so a request waits until all
- * requests with lower tokens for the same resource have ended:
+ * requests with lower tokens for the same resource have ended. A read with a token is treated like a
+ * write, so no earlier holder can change what the new one has read.
  */
-import { MemoryTokens } from './memory.ts';
 import type { TokenStore } from './token.ts';
 
 export const FENCING_TOKEN_HEADER = 'Holdfast-Fencing-Token';
@@ -44,11 +44,8 @@ export interface FenceOptions<Request> {
    * tokens of different locks can't be compared.
    */
   readonly resource: (request: Request) => string;
-  /**
-   * Where the highest tokens are stored. Default: in memory, private to this process and lost when it
-   * exits.
-   */
-  readonly store?: TokenStore;
+  /** Where the highest tokens are stored. They must last as long as the data that they protect. */
+  readonly store: TokenStore;
   /** How long a handler may keep writing after its client has disconnected, in ms. Default 30,000. */
   readonly graceMs?: number;
 }
@@ -64,7 +61,13 @@ interface Running {
 export function fenceRequests<Request extends FencedRequest>(
   options: FenceOptions<Request>,
 ): (request: Request, reply: Reply, next: () => void) => void {
-  const { resource: resourceOf, store = new MemoryTokens(), graceMs = GRACE_MS } = options;
+  const { resource: resourceOf, store, graceMs = GRACE_MS } = options;
+  if (typeof store?.raise !== 'function') {
+    throw new TypeError(
+      'fenceRequests needs a `store` that keeps the highest tokens as long as your data: ' +
+        '`new PostgresTokens(pool)`, `new RedisTokens(redis)`, or `new MemoryTokens()` for data in memory',
+    );
+  }
   const running = new Map<string, Set<Running>>();
 
   const admit = async (request: Request, response: FencedResponse, token: number): Promise<boolean> => {

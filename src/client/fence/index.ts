@@ -20,5 +20,5 @@ export {
   type PostgresClient,
 } from './postgres.ts';
 export { fencedCommand, RedisTokens, type RedisClient } from './redis.ts';
-export { fencedPut, type S3Client, type S3Object } from './s3.ts';
+export { fencedPut, type S3Client, type S3Object, type S3Reader } from './s3.ts';
 export { StaleTokenError, type TokenStore } from './token.ts';

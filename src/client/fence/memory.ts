@@ -1,14 +1,12 @@
 /**
- * Stores the highest tokens in the memory of one process; they are lost when it exits. The capacity is
- * bounded. When the store is full, a resource that has had no write for an hour is evicted. If there is
- * none, new resources are rejected.
+ * Stores the highest tokens in the memory of one process, for data that is also lost when it exits. A
+ * full store rejects new resources, because a forgotten token would let a late writer in. With `keptMs`,
+ * it first evicts a resource that has had no write for that long.
  */
 import { checkToken, type TokenStore } from './token.ts';
 
 /** About 20 MB with names of 50 characters. */
 const RESOURCES_MAX = 100_000;
-/** Longer than a stale writer's request can be delayed. */
-const KEPT_MS = 3_600_000;
 
 interface Seen {
   readonly token: number;
@@ -22,7 +20,7 @@ export class MemoryTokens implements TokenStore {
   readonly #resourcesMax: number;
   readonly #keptMs: number;
 
-  constructor({ resourcesMax = RESOURCES_MAX, keptMs = KEPT_MS } = {}) {
+  constructor({ resourcesMax = RESOURCES_MAX, keptMs = Infinity } = {}) {
     this.#resourcesMax = resourcesMax;
     this.#keptMs = keptMs;
   }
@@ -43,7 +41,8 @@ export class MemoryTokens implements TokenStore {
     const [oldest] = this.#seen;
     if (oldest === undefined || nowMs - oldest[1].atMs < this.#keptMs)
       throw new Error(
-        `the store is full: it already holds the fencing tokens of ${this.#resourcesMax} resources`,
+        `the store is full: it already holds the fencing tokens of ${this.#resourcesMax} resources. ` +
+          'Raise `resourcesMax`, or set `keptMs` to forget old ones',
       );
     this.#seen.delete(oldest[0]);
   }

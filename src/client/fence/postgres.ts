@@ -33,9 +33,9 @@ export class PostgresTokens implements TokenStore {
 }
 
 /**
- * Call this first in a transaction, on the transaction's own connection. It blocks other writers of the
- * resource until the transaction ends. Rejects with StaleTokenError if a higher token was seen; the
- * caller must then roll back.
+ * Call this first in a transaction, before any read, on the transaction's own connection. It blocks other
+ * writers of the resource until the transaction ends. Rejects with StaleTokenError if a higher token was
+ * seen; the caller must then roll back.
  */
 export async function fenceTransaction(
   client: PostgresClient,
@@ -49,12 +49,22 @@ export async function fenceTransaction(
   if (highest > fencingToken) throw new StaleTokenError(resource, fencingToken, highest);
 }
 
-export interface FencedUpdate {
+type Columns = Readonly<Record<string, unknown>>;
+
+// `pg` gives rows the same type, so that callers can use their columns without a cast.
+// oxlint-disable-next-line typescript/no-explicit-any
+type AnyRow = Record<string, any>;
+
+export interface FencedUpdate<Row = AnyRow> {
   /** `orders`, or `['shop', 'orders']` with its schema. */
   readonly table: string | readonly string[];
   /** Columns and values that identify one row. */
-  readonly where: Readonly<Record<string, unknown>>;
-  readonly set: Readonly<Record<string, unknown>>;
+  readonly where: Columns;
+  /**
+   * A function that gets the row and returns the columns to change. It is called once, when earlier
+   * holders can no longer write. Pass the columns themselves only if they don't depend on the row.
+   */
+  readonly set: ((row: Row) => Columns | Promise<Columns>) | Columns;
   readonly fencingToken: number;
   /** The bigint column that stores the row's highest token. Default `fencing_token`. */
   readonly column?: string;
@@ -64,25 +74,57 @@ export interface FencedUpdate {
  * Updates one row unless it has seen a higher token. Returns false if there is no such row. Rejects
  * with StaleTokenError for a stale writer.
  */
-export async function fencedUpdate(client: PostgresClient, update: FencedUpdate): Promise<boolean> {
-  const { where, set, fencingToken } = update;
+export async function fencedUpdate<Row = AnyRow>(
+  client: PostgresClient,
+  update: FencedUpdate<Row>,
+): Promise<boolean> {
+  const { table, where, set, fencingToken, column = 'fencing_token' } = update;
   checkToken(fencingToken);
   if (Object.keys(where).length === 0) throw new TypeError('`where` must name at least one column');
-  const table = [update.table].flat().map(quote).join('.');
-  const column = quote(update.column ?? 'fencing_token');
-  const pairs = (values: Readonly<Record<string, unknown>>, from: number): string[] =>
+  const target = { table: [table].flat().map(quote).join('.'), where, column: quote(column), fencingToken };
+  if (typeof set !== 'function') return (await write(client, target, set, '1')).length > 0;
+  // The statement that reads the row also stores the token. After a plain read, an earlier holder's
+  // write could still arrive, and ours would overwrite it.
+  const rows = await write(client, target, {}, '*');
+  if (rows.length === 0) return false;
+  if (rows.length > 1) throw new TypeError(`\`where\` must identify one row, but matches ${rows.length}`);
+  const { [column]: _token, ...row } = rows[0] as Columns;
+  return (await write(client, target, await set(row as Row), '1')).length > 0;
+}
+
+/** The names of the table and the column are quoted. */
+interface Target {
+  readonly table: string;
+  readonly where: Columns;
+  readonly column: string;
+  readonly fencingToken: number;
+}
+
+/** Stores the token and `set` in one statement. Returns no rows if the row does not exist. */
+async function write(
+  client: PostgresClient,
+  { table, where, column, fencingToken }: Target,
+  set: Columns,
+  returning: '1' | '*',
+): Promise<readonly unknown[]> {
+  const pairs = (values: Columns, from: number): string[] =>
     Object.keys(values).map((name, i) => `${quote(name)} = $${from + i}`);
   const key = Object.values(where);
   const row = pairs(where, 1).join(' AND ');
-  const token = `$${key.length + 1}`;
+  // With the cast, a text column is an error. It would rank the token 9 above 10.
+  const token = `$${key.length + 1}::bigint`;
   const changes = [`${column} = ${token}`, ...pairs(set, key.length + 2)].join(', ');
+  const isNotStale = `(${column} IS NULL OR ${column} <= ${token})`;
   const written = await client.query(
-    `UPDATE ${table} SET ${changes} WHERE ${row} AND (${column} IS NULL OR ${column} <= ${token}) RETURNING 1`,
+    `UPDATE ${table} SET ${changes} WHERE ${row} AND ${isNotStale} RETURNING ${returning}`,
     [...key, fencingToken, ...Object.values(set)],
   );
-  if (written.rows.length > 0) return true;
-  const { rows } = await client.query(`SELECT ${column} AS token FROM ${table} WHERE ${row}`, key);
-  if (rows.length === 0) return false;
+  if (written.rows.length > 0) return written.rows;
+  const { rows } = await client.query(
+    `SELECT ${column} AS token FROM ${table} WHERE ${row} AND ${column} > ${token}`,
+    [...key, fencingToken],
+  );
+  if (rows.length === 0) return [];
   const highest = Number((rows[0] as { token: unknown }).token);
   throw new StaleTokenError(`${table} ${JSON.stringify(where)}`, fencingToken, highest);
 }

@@ -30,8 +30,10 @@ end
 return replies`;
 
 /**
- * Runs a command that writes to one key, such as `['SET', 'order:7', 'paid']`, and returns its reply.
- * Rejects with StaleTokenError for a stale writer. The highest token is stored under the key `fence`.
+ * Runs a command on one key, such as `['SET', 'order:7', 'paid']`, and returns its reply. Rejects with
+ * StaleTokenError for a stale writer. The highest token is stored under the key `fence`.
+ *
+ * Use it for reads too. They store the token, so no earlier holder can change what you have read.
  */
 export async function fencedCommand(
   client: RedisClient,
@@ -41,6 +43,7 @@ export async function fencedCommand(
 ): Promise<unknown> {
   checkToken(fencingToken);
   const [name, key, ...rest] = command;
+  if (key === fence) throw new TypeError(`the token needs a key of its own, such as "fence:${key}"`);
   // ioredis sends the items of an array as separate values, so they must be counted.
   const values = rest.flat();
   const { headCount, partCount, merge } = planOf(name, values);

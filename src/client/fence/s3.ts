@@ -8,6 +8,10 @@
  *
  * An ETag is a hash of the content, so the token is part of the document. Otherwise, writing an earlier
  * value again would restore its old ETag, and a stale writer's condition could succeed.
+ *
+ * A change that depends on the document takes two such writes: the first only stores the token. One
+ * conditional write would not do. If its response were lost, the SDK's retry would fail like a lost
+ * race, and the change would be applied a second time.
  */
 import { checkToken, StaleTokenError } from './token.ts';
 
@@ -36,6 +40,21 @@ export interface S3Client {
   ): Promise<unknown>;
 }
 
+/** What `fencedPut` also needs if it gets a function. */
+export interface S3Reader {
+  getObject(input: S3Object): Promise<S3Head & { readonly Body?: S3Body | undefined }>;
+}
+
+interface S3Body {
+  transformToString(): Promise<string>;
+}
+
+type Document = Readonly<Record<string, unknown>>;
+
+// The type that `JSON.parse` returns, so that callers can use their fields without a cast.
+// oxlint-disable-next-line typescript/no-explicit-any
+type AnyDocument = Record<string, any>;
+
 const METADATA = 'holdfast-fencing-token';
 /** Each try after the first means that another writer was faster. */
 const TRIES_MAX = 20;
@@ -44,45 +63,93 @@ const NOT_FOUND = 404;
 const CHANGED = new Set([412, 409]);
 
 /**
- * Writes `data` as a JSON document, together with its `fencingToken`. Rejects with
- * StaleTokenError for a late writer. All writers of the object must use this function.
+ * Replaces a JSON document with what `change` returns for it, and stores the `fencingToken` in it.
+ * `change` is called once, when earlier holders can no longer write, and gets `{}` for a new object.
+ * Rejects with StaleTokenError for a late writer. All writers of the object must use this function.
  */
+export function fencedPut<Stored = AnyDocument>(
+  client: S3Client & S3Reader,
+  object: S3Object,
+  fencingToken: number,
+  change: (document: Stored) => Document | Promise<Document>,
+): Promise<void>;
+/** Writes `data`, which must not depend on the stored document. */
+export function fencedPut(
+  client: S3Client,
+  object: S3Object,
+  fencingToken: number,
+  data: Document,
+): Promise<void>;
 export async function fencedPut(
   client: S3Client,
   { Bucket, Key }: S3Object,
   fencingToken: number,
-  data: Readonly<Record<string, unknown>>,
+  data: Document | ((document: Document) => Document | Promise<Document>),
 ): Promise<void> {
   checkToken(fencingToken);
-  const document = {
-    Bucket,
-    Key,
-    Body: JSON.stringify({ ...data, fencingToken }),
-    ContentType: 'application/json',
-    Metadata: { [METADATA]: String(fencingToken) },
-  };
+  const object = { Bucket, Key };
+  const read = (): Promise<Version> => versionOf(client as S3Client & S3Reader, object);
+  const document =
+    typeof data === 'function' ? await data(await put(client, object, fencingToken, read)) : data;
+  if (!isDocument(document)) throw new TypeError(`the new document for ${Bucket}/${Key} must be an object`);
+  await put(client, object, fencingToken, async () => ({
+    head: await unlessMissing(client.headObject(object)),
+    document,
+  }));
+}
+
+/** A document to write, on condition that the object still has this head, or still does not exist. */
+interface Version {
+  readonly head: S3Head | undefined;
+  readonly document: Document;
+}
+
+/** Calls `prepare` before each try. Returns the document that was written, without its token. */
+async function put(
+  client: S3Client,
+  object: S3Object,
+  fencingToken: number,
+  prepare: () => Promise<Version>,
+): Promise<Document> {
   for (let tries = 1; ; tries++) {
-    const seen = await headOf(client, { Bucket, Key });
-    const highest = Number(seen?.Metadata?.[METADATA] ?? 0);
-    if (highest > fencingToken) throw new StaleTokenError(`${Bucket}/${Key}`, fencingToken, highest);
+    const { head, document } = await prepare();
+    const highest = Number(head?.Metadata?.[METADATA] ?? 0);
+    if (highest > fencingToken)
+      throw new StaleTokenError(`${object.Bucket}/${object.Key}`, fencingToken, highest);
     try {
       await client.putObject({
-        ...document,
-        ...(seen === undefined ? { IfNoneMatch: '*' } : { IfMatch: seen.ETag! }),
+        ...object,
+        Body: JSON.stringify({ ...document, fencingToken }),
+        ContentType: 'application/json',
+        Metadata: { [METADATA]: String(fencingToken) },
+        ...(head === undefined ? { IfNoneMatch: '*' } : { IfMatch: head.ETag! }),
       });
-      return;
+      return document;
     } catch (error) {
       const status = statusOf(error);
-      const hasChanged = CHANGED.has(status) || (status === NOT_FOUND && seen !== undefined);
+      const hasChanged = CHANGED.has(status) || (status === NOT_FOUND && head !== undefined);
       if (!hasChanged || tries === TRIES_MAX) throw error;
     }
   }
 }
 
+async function versionOf(client: S3Reader, object: S3Object): Promise<Version> {
+  const head = await unlessMissing(client.getObject(object));
+  if (head === undefined) return { head, document: {} };
+  const stored: unknown = JSON.parse(await head.Body!.transformToString());
+  if (!isDocument(stored)) throw new TypeError(`${object.Bucket}/${object.Key} is not a JSON object`);
+  const { fencingToken: _token, ...document } = stored;
+  return { head, document };
+}
+
+function isDocument(value: unknown): value is Document {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
+}
+
 /** Returns undefined if there is no such object. */
-async function headOf(client: S3Client, object: S3Object): Promise<S3Head | undefined> {
+async function unlessMissing<T>(response: Promise<T>): Promise<T | undefined> {
   try {
-    return await client.headObject(object);
+    return await response;
   } catch (error) {
     if (statusOf(error) === NOT_FOUND) return undefined;
     throw error;

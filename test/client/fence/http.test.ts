@@ -6,8 +6,9 @@ import { createServer, request as send, type IncomingMessage, type Server } from
 import type { AddressInfo } from 'node:net';
 import express from 'express';
 import fastify, { type FastifyRequest } from 'fastify';
-import { afterEach, describe, expect, test } from 'vitest';
+import { afterEach, describe, expect, test, vi } from 'vitest';
 import { fenceRequests, MemoryTokens, type FenceOptions } from '../../../src/client/fence/index.ts';
+import { gate, raceDeposits, STALE } from './deposits.ts';
 
 /** The protected resource. A write takes effect when `mayWrite` allows it. */
 class Account {
@@ -23,14 +24,7 @@ class Account {
   }
 }
 
-/** `Promise.withResolvers` is not in Node 20. */
-function gate(): { promise: Promise<void>; resolve: () => void } {
-  let resolve = (): void => {};
-  const promise = new Promise<void>((done) => (resolve = done));
-  return { promise, resolve: () => resolve() };
-}
-
-type Options = Omit<FenceOptions<never>, 'resource'> | undefined;
+type Options = Partial<Omit<FenceOptions<never>, 'resource'>> | undefined;
 type Start = (account: Account, options: Options) => Promise<Server>;
 const writerOf = (url = ''): string => url.split('/').at(-1)!;
 const open: Server[] = [];
@@ -50,7 +44,7 @@ afterEach(() => {
 
 const startNode: Start = (account, options) => {
   const resource = (request: IncomingMessage): string => request.url!.split('/')[1];
-  const fence = options && fenceRequests({ resource, ...options });
+  const fence = options && fenceRequests({ resource, store: new MemoryTokens(), ...options });
   const server = createServer((request, response) => {
     const handle = (): void => {
       void account.write(writerOf(request.url)).then(() => response.end('written'));
@@ -64,7 +58,7 @@ const startNode: Start = (account, options) => {
 const startExpress: Start = (account, options) => {
   const app = express();
   const resource = (request: express.Request): string => String(request.params['account']);
-  const fences = options ? [fenceRequests({ resource, ...options })] : [];
+  const fences = options ? [fenceRequests({ resource, store: new MemoryTokens(), ...options })] : [];
   app.all('/:account/:writer', ...fences, async (request, response) => {
     await account.write(String(request.params['writer']));
     response.send('written');
@@ -75,7 +69,7 @@ const startExpress: Start = (account, options) => {
 const startFastify: Start = async (account, options) => {
   const app = fastify({ forceCloseConnections: true });
   const resource = (request: FastifyRequest): string => (request.params as { account: string }).account;
-  if (options) app.addHook('preHandler', fenceRequests({ resource, ...options }));
+  if (options) app.addHook('preHandler', fenceRequests({ resource, store: new MemoryTokens(), ...options }));
   app.all('/:account/:writer', async (request) => {
     await account.write(writerOf(request.url));
     return 'written';
@@ -169,6 +163,33 @@ test.each([
   expect(account.begun).toEqual([]);
 });
 
+test('a write between the next holder’s read and write is rejected', async () => {
+  let balance = 100;
+  const app = express();
+  const resource = (request: express.Request): string => `account-${String(request.params['id'])}`;
+  app.use('/accounts/:id', fenceRequests({ resource, store: new MemoryTokens() }));
+  app.get('/accounts/:id', (_, response) => void response.json({ balance }));
+  app.put('/accounts/:id', express.json(), (request, response) => {
+    ({ balance } = request.body as { balance: number });
+    response.json({ balance });
+  });
+  const { port } = (await listening(createServer(app))).address() as AddressInfo;
+  const url = `http://127.0.0.1:${port}/accounts/7`;
+  const late = await raceDeposits(async (token, change) => {
+    const headers = { 'Holdfast-Fencing-Token': String(token), 'Content-Type': 'application/json' };
+    const account = (await (await fetch(url, { headers })).json()) as { balance: number };
+    const body = JSON.stringify({ balance: await change(account.balance) });
+    return (await fetch(url, { method: 'PUT', headers, body })).json();
+  });
+  expect(late).toMatchObject({ status: 412, ...STALE });
+  expect(balance).toBe(125);
+});
+
+test('the store is required', () => {
+  // @ts-expect-error -- JavaScript callers can leave it out.
+  expect(() => fenceRequests({ resource: () => 'account-7' })).toThrow('needs a `store`');
+});
+
 test('reads need no token', async () => {
   const server = await startNode(new Account(), {});
   expect((await put(server, '/account-1/reader', undefined, 'GET')).status).toBe(200);
@@ -210,10 +231,13 @@ test('a handler that outlives its client is waited for, but not forever', async 
 });
 
 describe('tokens in memory', () => {
-  test('are bounded: new resources are rejected while all others are fresh', () => {
+  test('are bounded: new resources are rejected, however old the others are', ({ onTestFinished }) => {
+    vi.useFakeTimers({ toFake: ['performance'] });
+    onTestFinished(() => void vi.useRealTimers());
     const tokens = new MemoryTokens({ resourcesMax: 2 });
     tokens.raise('a', 5);
     tokens.raise('b', 5);
+    vi.advanceTimersByTime(86_400_000);
     expect(() => tokens.raise('c', 1)).toThrow('the store is full');
     expect(tokens.raise('a', 4)).toBe(5);
   });

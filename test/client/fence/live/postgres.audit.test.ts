@@ -12,6 +12,7 @@ import {
 import { temporaryFolder } from '../../../../harness/servers/holdfast.ts';
 import { postgresMissing } from '../../../servers/missing/postgres.ts';
 import { startPostgres } from '../../../../harness/servers/postgres.ts';
+import { NEW_TOKEN, OLD_TOKEN, raceDeposits, STALE } from '../deposits.ts';
 
 let folder: Awaited<ReturnType<typeof temporaryFolder>>;
 let server: PostgresServer | undefined;
@@ -30,7 +31,9 @@ beforeAll(async () => {
   };
   [late, holder] = [await connect(), await connect()];
   await holder.query(POSTGRES_FENCE_TABLE);
-  await holder.query('CREATE TABLE "Account" (id int PRIMARY KEY, owner text, fencing_token bigint)');
+  await holder.query(
+    'CREATE TABLE "Account" (id int PRIMARY KEY, owner text, balance int, fencing_token bigint)',
+  );
 });
 
 afterAll(async () => {
@@ -42,7 +45,7 @@ afterAll(async () => {
 beforeEach(async ({ skip }) => {
   skip(server === undefined, 'no PostgreSQL');
   await holder.query(`TRUNCATE "Account", holdfast_fence`);
-  await holder.query(`INSERT INTO "Account" VALUES (1, 'nobody')`);
+  await holder.query(`INSERT INTO "Account" VALUES (1, 'nobody', 100)`);
 });
 
 const write = (client: Client, owner: string): Promise<unknown> =>
@@ -78,6 +81,41 @@ test('a guarded update reports a missing row, and never writes to all rows', asy
   const strange = { '" = 1 OR 1 = 1 --': 1 };
   await expect(fencedUpdate(holder, { ...update, where: strange })).rejects.toThrow('does not exist');
   expect(await owner()).toBe('nobody');
+});
+
+const ROW = { table: 'Account', where: { id: 1 } };
+const rows = async (): Promise<unknown[]> => (await holder.query('SELECT * FROM "Account" ORDER BY id')).rows;
+
+test('a write between the next holder’s read and write is rejected', async () => {
+  const result = await raceDeposits((fencingToken, change) =>
+    fencedUpdate(fencingToken === OLD_TOKEN ? late : holder, {
+      ...ROW,
+      set: async (row) => ({ ...row, balance: await change(row['balance'] as number) }),
+      fencingToken,
+    }),
+  );
+  expect(result).toMatchObject(STALE);
+  expect(await rows()).toEqual([{ id: 1, owner: 'nobody', balance: 125, fencing_token: String(NEW_TOKEN) }]);
+});
+
+test('the function is not called for a stale token, a missing row or several rows', async () => {
+  const set = (): never => expect.unreachable();
+  await fencedUpdate(holder, { ...ROW, set: {}, fencingToken: NEW_TOKEN });
+  await expect(fencedUpdate(late, { ...ROW, set, fencingToken: OLD_TOKEN })).rejects.toMatchObject(STALE);
+  expect(await fencedUpdate(holder, { ...ROW, where: { id: 2 }, set, fencingToken: 1 })).toBe(false);
+  await holder.query(`INSERT INTO "Account" VALUES (2, 'nobody', 5)`);
+  const both = { ...ROW, where: { owner: 'nobody' }, set, fencingToken: NEW_TOKEN };
+  await expect(fencedUpdate(holder, both)).rejects.toThrow('one row, but matches 2');
+});
+
+test.for([
+  ['owner', 'operator does not exist'],
+  ['balance', 'out of range'],
+])('the column %s, which is no bigint, is an error', async ([column, message]) => {
+  await expect(fencedUpdate(holder, { ...ROW, column, set: {}, fencingToken: NEW_TOKEN })).rejects.toThrow(
+    message,
+  );
+  expect(await rows()).toMatchObject([{ owner: 'nobody', balance: 100 }]);
 });
 
 test('a fenced transaction rejects the late writer', async () => {

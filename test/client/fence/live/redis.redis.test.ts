@@ -6,6 +6,7 @@ import { fencedCommand, RedisTokens } from '../../../../src/client/fence/index.t
 import { temporaryFolder } from '../../../../harness/servers/holdfast.ts';
 import { redisMissing } from '../../../servers/missing/redis.ts';
 import { startRedis } from '../../../../harness/servers/redis.ts';
+import { NEW_TOKEN, raceDeposits, STALE } from '../deposits.ts';
 
 let folder: Awaited<ReturnType<typeof temporaryFolder>>;
 let server: RedisServer | undefined;
@@ -42,6 +43,21 @@ test('with the fence the late writer is rejected', async () => {
   await expect(write(9, 'late')).rejects.toMatchObject({ code: 'stale_fencing_token', highestToken: 10 });
   expect(await redis.get('account')).toBe('new');
   expect(await write(10, 'same holder')).toBe('OK');
+});
+
+test('a write between the next holder’s read and write is rejected', async () => {
+  await redis.set('account', 100);
+  const late = await raceDeposits(async (token, change) => {
+    const balance = Number(await fencedCommand(redis, 'fence:account', token, ['GET', 'account']));
+    await fencedCommand(redis, 'fence:account', token, ['SET', 'account', await change(balance)]);
+  });
+  expect(late).toMatchObject(STALE);
+  expect(await redis.mget('account', 'fence:account')).toEqual(['125', String(NEW_TOKEN)]);
+});
+
+test('the token and the data can’t share a key', async () => {
+  await expect(fencedCommand(redis, 'account', 1, ['GET', 'account'])).rejects.toThrow('a key of its own');
+  expect(await redis.dbsize()).toBe(0);
 });
 
 test('the reply is the command’s own reply', async () => {

@@ -2,10 +2,11 @@
 import { S3 } from '@aws-sdk/client-s3';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { works } from '../../../../src/cli/dev/programs/provide.ts';
-import { fencedPut, type S3Client } from '../../../../src/client/fence/index.ts';
+import { fencedPut, type S3Client, type S3Reader } from '../../../../src/client/fence/index.ts';
 import { temporaryFolder } from '../../../../harness/servers/holdfast.ts';
 import { startIfInstalled } from '../../../../harness/servers/installed.ts';
 import { startS3, type S3Server } from '../../../../harness/servers/s3.ts';
+import { NEW_TOKEN, raceDeposits, STALE } from '../deposits.ts';
 
 const ACCOUNT = { Bucket: 'accounts', Key: 'account 1.json' };
 let folder: Awaited<ReturnType<typeof temporaryFolder>>;
@@ -100,6 +101,42 @@ test('a holder retries when another write comes first, even if the object did no
   await fencedPut(racing, ACCOUNT, 10, { owner: 'new' });
   expect(await account()).toEqual({ owner: 'new', fencingToken: 10 });
   expect(tries).toBe(2);
+});
+
+interface Account {
+  readonly balance?: number;
+}
+
+test.for([100, undefined])(
+  'a write between the next holder’s read and write is rejected: from %s',
+  async (first) => {
+    if (first) await s3.putObject({ ...ACCOUNT, Body: JSON.stringify({ balance: first }) });
+    const late = await raceDeposits((token, change) =>
+      fencedPut<Account>(s3, ACCOUNT, token, async ({ balance = 0 }) => ({ balance: await change(balance) })),
+    );
+    expect(late).toMatchObject(STALE);
+    expect(await account()).toEqual({ balance: (first ?? 0) + 25, fencingToken: NEW_TOKEN });
+  },
+);
+
+test('a change is applied once if the SDK sends each write twice', async () => {
+  await fencedPut(s3, ACCOUNT, 9, { balance: 100 });
+  const resending: S3Client & S3Reader = {
+    headObject: (input) => s3.headObject(input),
+    getObject: (input) => s3.getObject(input),
+    putObject: (input) => s3.putObject(input).then(() => s3.putObject(input)),
+  };
+  await fencedPut<Account>(resending, ACCOUNT, 10, ({ balance }) => ({ balance: balance! + 25 }));
+  expect(await account()).toEqual({ balance: 125, fencingToken: 10 });
+});
+
+test('a function that returns nothing, or an object that is no document, destroys no data', async () => {
+  await fencedPut(s3, ACCOUNT, 9, { balance: 100 });
+  await expect(fencedPut(s3, ACCOUNT, 10, () => undefined as never)).rejects.toThrow('must be an object');
+  expect(await account()).toEqual({ balance: 100, fencingToken: 10 });
+  await s3.putObject({ ...ACCOUNT, Body: '[1]' });
+  await expect(fencedPut(s3, ACCOUNT, 10, () => ({}))).rejects.toThrow('is not a JSON object');
+  expect(await account()).toEqual([1]);
 });
 
 test('other errors of S3 reach the caller', async () => {

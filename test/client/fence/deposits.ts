@@ -1,0 +1,37 @@
+/** The race that loses an update unless the token reaches the resource before the read. */
+
+/** Neighbours of 16 digits, which a rounding to 15 digits would confuse. */
+export const OLD_TOKEN = 1_798_441_234_567_890;
+export const NEW_TOKEN = OLD_TOKEN + 1;
+
+/** Reads the balance under the token, and writes what `change` returns for it. */
+export type Deposit = (token: number, change: (balance: number) => Promise<number>) => Promise<unknown>;
+
+/** `Promise.withResolvers` is not in Node 20. */
+export function gate(): { promise: Promise<void>; resolve: () => void } {
+  let resolve = (): void => {};
+  const promise = new Promise<void>((done) => (resolve = done));
+  return { promise, resolve: () => resolve() };
+}
+
+/**
+ * The old holder reads and stalls. The new holder reads, the old one writes its 10, and the new one
+ * writes its 25. Returns the old holder's result or error.
+ */
+export async function raceDeposits(deposit: Deposit): Promise<unknown> {
+  const [oldHasRead, newHasRead] = [gate(), gate()];
+  const late = deposit(OLD_TOKEN, async (balance) => {
+    oldHasRead.resolve();
+    await newHasRead.promise;
+    return balance + 10;
+  }).catch((error: unknown) => error);
+  await Promise.race([oldHasRead.promise, late]);
+  await deposit(NEW_TOKEN, async (balance) => {
+    newHasRead.resolve();
+    await late;
+    return balance + 25;
+  });
+  return late;
+}
+
+export const STALE = { fencingToken: OLD_TOKEN, highestToken: NEW_TOKEN };
