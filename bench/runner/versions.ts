@@ -5,7 +5,7 @@ import { join, resolve } from 'node:path';
 import { Option } from 'commander';
 import { mustRun } from '../../src/cli/dev/programs/provide.ts';
 import { ROOT } from '../../harness/servers/holdfast.ts';
-import { provideRelease, RELEASES } from '../../harness/servers/release.ts';
+import { LATEST_RELEASE, provideRelease } from '../../harness/servers/release.ts';
 
 /** The name of this checkout. */
 export const THIS = 'this';
@@ -41,7 +41,7 @@ export async function versionOf(name: string): Promise<Version> {
   const args = ['rev-parse', '--verify', '--quiet', '--end-of-options', `${name}^{commit}`];
   const { status, stdout } = spawnSync('git', args, { cwd: ROOT, encoding: 'utf8' });
   if (status === 0) {
-    const commit = RELEASES.find((release) => stdout.startsWith(release)) ?? stdout.slice(0, 12);
+    const commit = stdout.startsWith(LATEST_RELEASE) ? LATEST_RELEASE : stdout.slice(0, 12);
     return { name, program: (await provideRelease(commit)).path };
   }
   if (existsSync(folder)) throw new Error(`${folder} has no dist/cli/main.js. Run npm ci there first.`);

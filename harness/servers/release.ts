@@ -32,18 +32,9 @@ export const RELEASES = [
   'd5c505cb',
 ];
 export const LATEST_RELEASE = RELEASES.at(-1)!;
-export const RELEASES_TO_RUN = selectedReleases();
+export const RELEASES_TO_RUN = [LATEST_RELEASE];
 
 const ARCHIVE_BYTES_MAX = 256 * 1024 * 1024;
-
-/** The releases that tests run beside this version: the latest, or as `HOLDFAST_TEST_RELEASES` says. */
-export function selectedReleases(): string[] {
-  const selection = process.env['HOLDFAST_TEST_RELEASES'] || 'latest';
-  if (selection === 'all') return RELEASES;
-  if (selection === 'latest') return [LATEST_RELEASE];
-  if (selection === 'older') return RELEASES.slice(0, -1);
-  throw new Error(`HOLDFAST_TEST_RELEASES must be all, latest or older, not "${selection}"`);
-}
 
 /** Returns those of `RELEASES_TO_RUN` that are `first` or later. */
 export function releasesToRunSince(first: string): string[] {

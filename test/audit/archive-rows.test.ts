@@ -7,7 +7,7 @@ import { WALL } from './entries.ts';
 import { randomTrail } from './random-trail.ts';
 
 const chain = new CopyingChain({ cluster: '0123456789abcdef', secret: '00ff' }, new Map());
-const TEXTS = randomTrail(1, WALL, true).flatMap(([shard, entry]) => chain.add(shard, entry).map(textOf));
+const TEXTS = randomTrail(1, WALL).flatMap(([shard, entry]) => chain.add(shard, entry).map(textOf));
 
 /** With a leading space, only `JSON.parse` can read it. */
 function parsed(text: string): object | undefined {

@@ -79,7 +79,7 @@ it('is used only while the log is busy, and shrinks regular events to less than 
 });
 
 it('stores the same lines as a quiet log, also when buckets overflow', () => {
-  const trail = randomTrail(1, WALL, true);
+  const trail = randomTrail(1, WALL);
   const pending = new PendingEvents();
   const [quiet, , busy] = [0, 1, 2].map((now) => {
     for (let copy = 0; copy < 3; copy++) {

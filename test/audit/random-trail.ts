@@ -32,24 +32,18 @@ const record = fc.record({
 });
 type Fields = typeof record extends fc.Arbitrary<infer Value> ? Value : never;
 
-/** @param hasPermits whether to include permits and downgrades, which came with 0.3.0 */
-export function randomTrail(
-  seed: number,
-  fromMs: number,
-  hasPermits: boolean,
-): [shard: string, entry: Uint8Array][] {
+export function randomTrail(seed: number, fromMs: number): [shard: string, entry: Uint8Array][] {
   const numbers = new Map<number, number>();
   return fc.sample(fc.array(record), { seed, numRuns: 300 }).map((records, i) => {
     const out = new ByteWriter(new Uint8Array(16_384), 0);
     out.u8(TRAIL_VERSION);
     for (const word of [fromMs + i, (fromMs + i) / 2 ** 32, 90_000]) out.u32(word);
     for (const fields of records) {
-      if (!hasPermits && fields.kind === TrailKind.downgraded) continue;
       const number = Math.max(1, (numbers.get(fields.slot) ?? 0) + fields.step);
       numbers.set(fields.slot, number);
       write(out, number, {
         ...fields,
-        hasPermits: hasPermits && fields.hasPermits && fields.mode === Mode.semaphore,
+        hasPermits: fields.hasPermits && fields.mode === Mode.semaphore,
       });
     }
     return [`s${(i >> 4) % 2}`, out.bytes.slice(0, out.at)];

@@ -76,8 +76,6 @@ async function run(plan: Plan): Promise<void> {
     process.once(signal, () => process.exit(128 + constants.signals[signal]));
   const seed = full && (process.env['HOLDFAST_TEST_SEED'] ??= String(randomInt(1_000_000_000)));
   if (seed) console.log(`== HOLDFAST_TEST_SEED=${seed}`);
-  // Each release takes a minute to build, and the first level needs only the latest.
-  if (plan.every(({ stage }) => stage.level === 'ci')) process.env['HOLDFAST_TEST_RELEASES'] = 'latest';
   const results = await runPlan(plan);
   mkdirSync(join(ROOT, 'reports'), { recursive: true });
   writeFileSync(join(ROOT, 'reports', 'ci.json'), `${JSON.stringify(results, null, 2)}\n`);

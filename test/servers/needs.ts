@@ -2,7 +2,7 @@
 import type { Binary } from '../../src/cli/dev/programs/provisioner.ts';
 import { type ProgramName, provideProgram } from '../../src/cli/dev/programs/table.ts';
 import { providePorcupine } from '../../harness/proofs/porcupine.ts';
-import { provideRelease, selectedReleases } from '../../harness/servers/release.ts';
+import { LATEST_RELEASE, provideRelease } from '../../harness/servers/release.ts';
 import { serverRuntime } from '../../harness/servers/runtime.ts';
 import { installJavaInCi } from '../../harness/servers/programs/apt.ts';
 import { buildJavaProgram, JAVA_DRIVER, provideJdk } from '../../harness/servers/programs/java.ts';
@@ -42,7 +42,7 @@ export const ANNOUNCED = {
   JDK: provideJdk,
   STATICCHECK: provideStaticcheck,
   PORCUPINE: providePorcupine,
-  RELEASE: async () => (await Promise.all(selectedReleases().map((release) => provideRelease(release))))[0],
+  RELEASE: () => provideRelease(LATEST_RELEASE),
 } satisfies Record<string, () => Promise<Binary>>;
 
 export type Announced = keyof typeof ANNOUNCED;
@@ -61,7 +61,7 @@ export const NEEDS: readonly (readonly [paths: RegExp, needs: readonly Need[]])[
   [/\.audit\.test\.ts$/, [...ARCHIVE, 'PORCUPINE']],
   [/\.tools\.test\.ts$/, [...ARCHIVE, 'HAPROXY', 'REDIS_SERVER', 'PROMETHEUS', 'ALERTMANAGER']],
   [/\.clients\.test\.ts$/, ['PYTHON_TOOLS', 'GO', 'STATICCHECK', 'JDK']],
-  [/releases\/(?!stored-data)|(activity-history|eviction|operations|releases|wait)\.etcd/, ['RELEASE']],
+  [/releases\/(?!stored-(?!trail))|(activity-history|eviction|operations|releases|wait)\.etcd/, ['RELEASE']],
   [/(kafka|release|releases)\.audit|(conformance|exports)\.clients|compare\.bench/, ['RELEASE']],
   // Without root, these tests are skipped.
   [/\.network\.test\.ts$/, process.getuid?.() === 0 ? ['PORCUPINE', ...tools('ip', 'nft')] : []],
@@ -84,6 +84,7 @@ export const NEEDS: readonly (readonly [paths: RegExp, needs: readonly Need[]])[
   [/dns\.tools/, tools('gdnsd', 'dig')],
   [/logs\.tools/, [...tools('rsyslog'), provideElasticsearch]],
   [/programs\.bench/, tools('wrk')],
+  [/workflows\.tools/, tools('actionlint')],
   [/k6\.bench/, tools('k6')],
   [/node-versions\/|forward-proxy\.tools/, OTHER_NODES.map((major) => () => provideNode(major))],
 ];

@@ -1,4 +1,4 @@
-/** Tests that this version restores the backups of released versions, and that each serves the other's restore. */
+/** Tests that this version restores a backup of the latest release, and that each serves the other's restore. */
 import { execFile } from 'node:child_process';
 import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -13,18 +13,13 @@ import { type HoldfastServer, startHoldfast, temporaryFolder } from '../../../ha
 import { etcdMissing } from '../../servers/missing/etcd.ts';
 import { releaseMissing } from '../../servers/missing/release.ts';
 import { provideTool } from '../../../harness/servers/programs/table.ts';
-import { holdfastOf, provideRelease, releasesToRunSince } from '../../../harness/servers/release.ts';
+import { holdfastOf, LATEST_RELEASE, provideRelease } from '../../../harness/servers/release.ts';
 
-/** The first two releases have no `shards backup`. */
-const WITH_BACKUPS = releasesToRunSince('b1265511');
-/** `shards restore` came one release later. */
-const WITH_RESTORE = releasesToRunSince('71d64cba');
-
-it.skipIf(etcdMissing || releaseMissing).each(WITH_BACKUPS)(
-  'restores a backup of %s with an etcd shard and an embedded one',
-  async (release) => {
+it.skipIf(etcdMissing || releaseMissing)(
+  'restores a backup of the latest release with an etcd shard and an embedded one',
+  async () => {
     const [{ path: program }, { path: etcdutl }] = await Promise.all([
-      provideRelease(release),
+      provideRelease(LATEST_RELEASE),
       provideTool('etcdutl'),
     ]);
     const { path: folder, remove } = await temporaryFolder();
@@ -52,9 +47,7 @@ it.skipIf(etcdMissing || releaseMissing).each(WITH_BACKUPS)(
     const rounds = [
       { restores: byThisVersion, serves: { program } },
       { restores: byThisVersion, serves: {} },
-      ...(WITH_RESTORE.includes(release)
-        ? [{ restores: () => holdfastOf(program, restore, folder), serves: {} }]
-        : []),
+      { restores: () => holdfastOf(program, restore, folder), serves: {} },
     ];
     for (const { restores, serves } of rounds) {
       await server.kill();

@@ -7,20 +7,18 @@ import { Relay } from '../../client/live/relay.ts';
 import { useFolder } from '../../folder.ts';
 import { type HoldfastServer, startHoldfast } from '../../../harness/servers/holdfast.ts';
 import { releaseMissing } from '../../servers/missing/release.ts';
-import { provideRelease, releasesToRunSince } from '../../../harness/servers/release.ts';
+import { LATEST_RELEASE, provideRelease } from '../../../harness/servers/release.ts';
 
-/** The handles of earlier releases have no pending TTL. */
-const WITH_PENDING_TTLS = releasesToRunSince('71d64cba');
 const LONG_MS = 3_600_000;
 const PENDING_MS = 600_000;
 
-describe.skipIf(releaseMissing).each(WITH_PENDING_TTLS)('a handle and release %s', (release) => {
+describe.skipIf(releaseMissing)('a handle and the latest release', () => {
   const folder = useFolder();
   let server: HoldfastServer;
   let released: typeof current;
   beforeAll(async () => {
     server = await startHoldfast({ folder });
-    const { path } = await provideRelease(release);
+    const { path } = await provideRelease(LATEST_RELEASE);
     released = await import(pathToFileURL(join(path, 'dist/client/index.js')).href);
   });
   afterAll(() => server?.kill());

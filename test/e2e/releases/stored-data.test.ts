@@ -1,5 +1,5 @@
 import { describe } from 'vitest';
-import { RELEASES } from '../../../harness/servers/release.ts';
+import { releasesWith } from './stored/archives.ts';
 import { opensWhole } from './stored/opens-whole.ts';
 
-describe.each(RELEASES)('data of %s in embedded shards', (release) => opensWhole(release));
+describe.each(releasesWith('s0.mdb.gz'))('data of %s in embedded shards', (release) => opensWhole(release));

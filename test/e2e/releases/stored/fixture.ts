@@ -3,8 +3,6 @@
  * shards, and the keys of an etcd shard. Each is compared with that version's last listing of its locks. Most
  * fixtures share one of two listings, whose fencing tokens and revisions count from the fixture's token floor.
  * A fixture whose listing differs has its own.
- *
- * To regenerate a fixture, delete its files. The test recreates missing fixtures with the released version.
  */
 import { existsSync } from 'node:fs';
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
@@ -19,8 +17,9 @@ import { eachEntry, type ShardStore } from '../../../../src/storage/store.ts';
 import { GROUP_CHECKPOINT_PREFIX, TERM_PREFIX } from '../../../../src/storage/slots/records.ts';
 import { shardOn, type EtcdCluster } from '../../../../harness/servers/etcd.ts';
 import { pause, startHoldfast, type HoldfastServer } from '../../../../harness/servers/holdfast.ts';
-import { holdfastOf, provideRelease, RELEASES } from '../../../../harness/servers/release.ts';
+import { holdfastOf, provideRelease } from '../../../../harness/servers/release.ts';
 import { HttpClient } from '../../http.ts';
+import { folderOf } from './archives.ts';
 import {
   fillJournal,
   listed,
@@ -36,7 +35,6 @@ import { prepareTwoShards } from '../../../two-shards.ts';
 const CHECKPOINTS_MS = 5_000;
 const KEYS_A_TXN = 100;
 
-const folderOf = (release: string): string => join(import.meta.dirname, release);
 const ownListingOf = (release: string, { etcd }: Place): string =>
   join(folderOf(release), etcd === undefined ? 'embedded.json' : 'etcd.json');
 const floorFileOf = (release: string): string => join(folderOf(release), 'token-floor.txt');
@@ -51,12 +49,14 @@ export interface Place {
   readonly etcd?: EtcdCluster;
 }
 
-/** The fixtures from this release on also have permits, a downgrade and group checkpoints. */
-export const hasGroupCheckpoints = (release: string): boolean =>
-  RELEASES.indexOf(release) >= RELEASES.indexOf('71d64cba');
+export const FIRST_RELEASE = '97bb1a7';
+const BEFORE_GROUP_CHECKPOINTS = [FIRST_RELEASE, '97d1ec6', 'b1265511'];
+const BEFORE_WIDE_SESSIONS = [...BEFORE_GROUP_CHECKPOINTS, '71d64cba', 'd6d2a892', 'ab66955d', '46e1a7cf'];
 
-export const hasWideSessions = (release: string): boolean =>
-  RELEASES.indexOf(release) >= RELEASES.indexOf('80fe6630');
+/** These fixtures also have permits and a downgrade. */
+export const hasGroupCheckpoints = (release: string): boolean => !BEFORE_GROUP_CHECKPOINTS.includes(release);
+export const hasWideSessions = (release: string): boolean => !BEFORE_WIDE_SESSIONS.includes(release);
+export const hasCommitLog = (release: string): boolean => existsSync(join(folderOf(release), 's0.log.gz'));
 
 /** Whether the data began with a restore. backups.etcd.test.ts has restores of etcd. */
 export const hasTokenFloor = (release: string, { etcd }: Place): boolean =>
@@ -95,15 +95,15 @@ async function make(release: string, place: Place): Promise<void> {
   }
   const first = await start();
   await writeFirst(new HttpClient(first.url));
-  if (hasGroupCheckpoints(release)) await writeWeighted(new HttpClient(first.url));
-  if (hasWideSessions(release)) await writeWideSession(new HttpClient(first.url), WIDE_SESSIONS[0]);
+  await writeWeighted(new HttpClient(first.url));
+  await writeWideSession(new HttpClient(first.url), WIDE_SESSIONS[0]);
   await first.kill();
   const second = await start();
   const http = new HttpClient(second.url);
   await pause(CHECKPOINTS_MS);
   await writeLater(http);
-  if (hasGroupCheckpoints(release)) await fillJournal(http);
-  if (hasWideSessions(release)) await writeWideSession(http, WIDE_SESSIONS[1]);
+  await fillJournal(http);
+  await writeWideSession(http, WIDE_SESSIONS[1]);
   const locks = await listed(http);
   await second.kill();
   await mkdir(folderOf(release), { recursive: true });

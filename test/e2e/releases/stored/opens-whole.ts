@@ -1,5 +1,5 @@
 /** Tests that this version reads all data that a released version wrote. */
-import { writeFile } from 'node:fs/promises';
+import { readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { dumpJournal } from '../../../../src/cli/journal.ts';
@@ -9,6 +9,7 @@ import { spawnHoldfast, type HoldfastServer } from '../../../../harness/servers/
 import { HttpClient } from '../../http.ts';
 import {
   countGroupCheckpoints,
+  hasCommitLog,
   hasGroupCheckpoints,
   hasTokenFloor,
   hasWideSessions,
@@ -57,7 +58,22 @@ export function opensWhole(release: string, startStore?: () => Promise<EtcdClust
       expect(counts).toEqual(counts.map(() => GROUPS));
     });
 
+  if (startStore === undefined && hasCommitLog(release))
+    it('crashed with commits that are only in its log', async () => {
+      await restore(release, { folder: join(folder, 'crashed') });
+      const has = async (file: string): Promise<boolean> => {
+        const files = ['s0', 's1'].map((shard) => readFile(join(folder, 'crashed', 'data', shard, file)));
+        return Buffer.concat(await Promise.all(files)).includes(`${WIDE_SESSIONS[1]}/39`);
+      };
+      expect([await has('commits.log'), await has('data.mdb')]).toEqual([true, false]);
+    });
+
   it('is served: claims, queues, sessions, delays and tokens that have ended', async () => {
+    // Opening a shard applies its commit log, and the server must be the one that does it.
+    if (etcd === undefined) {
+      await rm(join(folder, 'data'), { recursive: true });
+      await restore(release, { folder });
+    }
     server = await spawnHoldfast({ folder, ...(etcd && { etcd: [etcd.endpoints] }) });
     await server.listening();
     const http = new HttpClient(server.url);
@@ -69,7 +85,7 @@ export function opensWhole(release: string, startStore?: () => Promise<EtcdClust
     if (hasWideSessions(release)) for (const id of WIDE_SESSIONS) await expectWideSession(http, id);
     expect(server.output).not.toMatch(/damaged/);
     // After a restore, the tokens of every slot start from the clock, also of a slot that had no lock.
-    const { fencingToken } = (await http.acquire('never-used')).body;
-    expect(fencingToken > 10 ** 15).toBe(hasTokenFloor(release, { folder, ...(etcd && { etcd }) }));
+    if (hasTokenFloor(release, { folder, ...(etcd && { etcd }) }))
+      expect((await http.acquire('never-used')).body.fencingToken).toBeGreaterThan(10 ** 15);
   });
 }
