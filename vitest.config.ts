@@ -1,6 +1,6 @@
 /**
- * The groups of tests. `npm test` runs `unit`, `isolated` and `embedded`. `npm run test:slow` runs the files that
- * are listed here as `heavy`, `package` and `waiting`. Every other file has its group in its name, such as
+ * The groups of tests. `npm test` runs `unit`, `isolated` and `embedded`. The files of `heavy`, `package` and
+ * `waiting` are listed here. Every other file has its group in its name, such as
  * `takeover.etcd.test.ts`.
  * The group `lint` checks the source tree instead of behaviour, so `npm run lint` runs it.
  */

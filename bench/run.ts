@@ -2,7 +2,6 @@
 import { fileURLToPath } from 'node:url';
 import { aligned } from '../loadtest/report/text.ts';
 import { Exit } from '../src/cli/exit.ts';
-import { currentCommand } from './runner/aliases.ts';
 import { QUESTIONS, type ScenarioName, SCENARIOS } from './runner/scenarios.ts';
 
 function listText(): string {
@@ -18,21 +17,18 @@ function listText(): string {
 
 ${groups.join('\n\n')}
 
-The default is stores. "SCENARIO --help" lists the arguments of a scenario. The scripts bench:SCENARIO
-are short forms. Results go to reports/bench/SCENARIO.json. Earlier names and flags still work, and print
-the command that replaces them.
+The default is stores. "SCENARIO --help" lists the arguments of a scenario.
+Results go to reports/bench/SCENARIO.json.
 `;
 }
 
 const given = process.argv.slice(2);
 if (given[0] === '--help' || given[0] === '-h') console.log(listText());
 if (given.length === 0 || given[0].startsWith('-')) given.unshift('stores');
-const command = currentCommand(given[0], given.slice(1));
-const [name, ...args] = command;
+const [name, ...args] = given;
 if (given.includes('--list')) {
   console.log(listText());
 } else if (Object.hasOwn(SCENARIOS, name)) {
-  if (command.join() !== given.join()) console.error(`This is now: npm run bench -- ${command.join(' ')}`);
   const [program] = SCENARIOS[name as ScenarioName];
   process.argv = [process.execPath, fileURLToPath(program), ...args];
   await import(program.href);

@@ -1,5 +1,5 @@
 /**
- * The interface of the lock services that `npm run bench:peers` compares. An adapter has two halves.
+ * The interface of the lock services that `npm run bench -- peers` compares. An adapter has two halves.
  * `Alternative` runs in the benchmark's process and starts the servers. `LockClient` runs in the load
  * process, so that the cost of the client library is measured separately. Holdfast's client is the load driver.
  *

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:peers`: compares Holdfast with other lock services on this machine. For each service it
+ * `npm run bench -- peers`: compares Holdfast with other lock services on this machine. For each service it
  * measures the saturation rate, in a closed loop with the best number of requests in flight, and the latency
  * at a rate that all can sustain. All servers are real. One runs at a time, and shares the cores with the
  * load.

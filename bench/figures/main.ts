@@ -12,16 +12,7 @@ import { ROOT } from '../../harness/servers/holdfast.ts';
 import { serverRuntime } from '../../harness/servers/runtime.ts';
 import { PAGES, withFigures } from './blocks.ts';
 import { plot, PLOT } from './overload.ts';
-import {
-  ARGS_OF_PART,
-  isPublished,
-  type PartName,
-  PARTS,
-  readAuditResults,
-  readResult,
-  rounded,
-  store,
-} from './parts.ts';
+import { type PartName, PARTS, readAuditResults, readResult, rounded, store } from './parts.ts';
 import { refit } from './refit.ts';
 
 const NAMES = Object.keys(PARTS) as PartName[];
@@ -30,10 +21,10 @@ const PART_MS_MAX = 1_800_000;
 const failures: string[] = [];
 
 /** Returns the path of the results. The exit code is ignored, because a missed objective is a result too. */
-async function measure(name: string): Promise<string> {
+async function measure(name: PartName): Promise<string> {
   const path = join(ROOT, 'reports/figures', `${name}.json`);
   rmSync(path, { force: true });
-  const args = [join(ROOT, 'build/bench/run.js'), ...ARGS_OF_PART[name].split(' '), '--json', path];
+  const args = [join(ROOT, 'build/bench/run.js'), ...PARTS[name].args.split(' '), '--json', path];
   // This scenario runs the server's code in its own process.
   const node = name === 'trail' ? (await serverRuntime()).node : process.execPath;
   const startedAt = performance.now();
@@ -53,14 +44,12 @@ async function write(file: string, text: string): Promise<void> {
 }
 
 const command = new Command('figures')
-  .addArgument(
-    new Argument('[parts...]', 'what to measure first').choices([...Object.keys(ARGS_OF_PART), 'all']),
-  )
+  .addArgument(new Argument('[parts...]', 'what to measure first').choices([...NAMES, 'all']))
   .option('--from <file>', 'take one part from the results of its scenario, such as reports/bench/slo.json')
   .addHelpText('after', `\n${NAMES.map((name) => `${name}: ${PARTS[name].args}`).join('\n')}`)
   .parse();
 const { from } = command.opts<{ from?: string }>();
-const names = command.args.includes('all') ? NAMES : command.args;
+const names = command.args.includes('all') ? NAMES : (command.args as PartName[]);
 if (from !== undefined && names.length !== 1) command.error('--from needs exactly one part');
 
 if (from === undefined && names.length > 0)
@@ -73,10 +62,9 @@ for (const name of names) {
       args: string[];
       at: string;
     };
-    const [scenario] = ARGS_OF_PART[name].split(' ');
+    const [scenario] = PARTS[name].args.split(' ');
     if (results.scenario !== scenario) throw new Error(`${path} is not the --json file of ${scenario}`);
-    if (isPublished(name)) await store(name, [scenario, ...results.args], results);
-    else say(`no page shows ${name}, so its results are only in ${path}`);
+    await store(name, [scenario, ...results.args], results);
   });
 }
 

@@ -56,31 +56,6 @@ export const PARTS = {
   'other-region-loss': { args: 'regions --only other-lost', keep: distances },
 };
 
-/** Parts that no page shows. Scripts may name them, so they still run, but their results are not stored. */
-const UNPUBLISHED_PARTS = {
-  caller: 'caller --runs 3 --seconds 10',
-  semaphore: 'patterns --only semaphore --libraries holdfast --runs 3 --seconds 10',
-  'session-rollouts': 'held --sessions 1000 --locks 1000000 --events surge,scale-in,drain',
-  waiters: 'waiters --only holdfast-alone --runs 1 --seconds 10 --warmup 4',
-  sessions: 'held --sessions 10000 --locks 10000000 --no-plain --no-expiry',
-  saturation: 'settings 1800000 10 3 off,secured --warmup 7',
-  million: 'standby on --runs 3',
-  'ten-million': 'standby on --held 10000000 --shards 2 --runs 1',
-  overload: 'overload single,owners,gateways,busy-loop,kill,one-op,http --seconds 12',
-  reads: 'cache reads --names 4096',
-  'quorum-saturation': 'settings 600000 10 1 quorum --warmup 7',
-};
-
-/** The arguments for `npm run bench` of each name that `figures` accepts. */
-export const ARGS_OF_PART: Readonly<Record<string, string>> = {
-  ...Object.fromEntries(Object.entries(PARTS).map(([name, { args }]) => [name, args])),
-  ...UNPUBLISHED_PARTS,
-};
-
-export function isPublished(name: string): name is PartName {
-  return Object.hasOwn(PARTS, name);
-}
-
 export type PartName = keyof typeof PARTS;
 export type Context = {
   command: string;

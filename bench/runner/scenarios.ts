@@ -11,15 +11,10 @@ export const SCENARIOS = {
     'audit trail, TLS, quorum, workers or gateways',
   ],
   peers: [new URL('../alternatives/main.js', import.meta.url), 'etcd, Redis, ZooKeeper, NATS, PostgreSQL'],
-  waiters: [
-    new URL('../alternatives/waiters/main.js', import.meta.url),
-    'handoffs through the queue of one lock',
-  ],
   patterns: [
     new URL('../alternatives/patterns/main.js', import.meta.url),
     'competing callers: semaphores, groups, sessions, watchers',
   ],
-  caller: [new URL('../costs/api/caller.js', import.meta.url), 'one caller that takes one lock at a time'],
   http: [new URL('../costs/api/http.js', import.meta.url), 'the limit of each front end over HTTP'],
   clients: [
     new URL('../alternatives/clients/main.js', import.meta.url),
@@ -41,7 +36,6 @@ export const SCENARIOS = {
     'many clients in a rolling restart',
   ],
   overload: [new URL('../costs/overload/main.js', import.meta.url), 'a small application beside a flood'],
-  idle: [new URL('../costs/cluster/idle.js', import.meta.url), 'the cost of a cluster without clients'],
   compaction: [
     new URL('../costs/cluster/compaction.js', import.meta.url),
     "latency and database size with etcd's compaction settings",
@@ -54,13 +48,8 @@ export const SCENARIOS = {
     new URL('../costs/cluster/packet-loss.js', import.meta.url),
     'recovery from a lossy machine; needs root',
   ],
-  moves: [new URL('../costs/cluster/moves.js', import.meta.url), 'pauses while slots move between shards'],
   regions: [new URL('../costs/regions/main.js', import.meta.url), 'three simulated regions; needs root'],
   cache: [new URL('../costs/cache/main.js', import.meta.url), 'the staleness and the cost of cached reads'],
-  neighbours: [
-    new URL('../costs/api/neighbours.js', import.meta.url),
-    'latency beside rate-limited principals',
-  ],
   console: [new URL('../costs/api/console.js', import.meta.url), 'the CPU time that console viewers cost'],
   trail: [new URL('../costs/audit/trail.js', import.meta.url), "the audit thread's CPU time per event"],
   publishers: [
@@ -72,14 +61,9 @@ export const SCENARIOS = {
     new URL('../costs/worker/held.js', import.meta.url),
     'the memory and the takeover of many held locks',
   ],
-  expiry: [new URL('../costs/worker/expiry.js', import.meta.url), 'many claims that expire at once'],
   '100k': [new URL('../costs/worker/hundred-thousand.js', import.meta.url), 'how evenly two shards are used'],
   lane: [new URL('../costs/worker/loop.js', import.meta.url), 'a worker alone, without sockets and store'],
   machine: [new URL('../costs/worker/machine.js', import.meta.url), 'the lock state machine alone'],
-  panels: [
-    new URL('../costs/panels/main.js', import.meta.url),
-    'the dashboards of a running service, as SVG',
-  ],
 } as const satisfies Record<string, readonly [program: URL, about: string]>;
 
 export type ScenarioName = keyof typeof SCENARIOS;

@@ -7,8 +7,7 @@ import { mkdir, readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { currentCommand } from '../../bench/runner/aliases.ts';
-import { RELEASED_FLAGS } from './released.ts';
+import { SCENARIOS } from '../../bench/runner/scenarios.ts';
 import { openChromium } from '../../harness/servers/programs/chromium.ts';
 import { ROOT, temporaryFolder } from '../../harness/servers/holdfast.ts';
 import { etcdMissing } from '../servers/missing/etcd.ts';
@@ -183,28 +182,25 @@ test('the runner lists its scenarios, rejects others, and writes JSON', async ()
   expect(results).toMatchObject({ scenario: 'machine', args: ['2000', '8'], pairNs: expect.any(Number) });
 });
 
-test.each(Object.entries(RELEASED_FLAGS))('%s accepts its released flags', async (scenario, flags) => {
-  const [name, ...subcommand] = scenario.split(' ');
-  const helps = new Map<string, string>();
-  for (const flag of flags.match(/\S+/g) ?? ['--help']) {
-    const [current, ...args] = currentCommand(name, [flag]);
-    if (!helps.has(current))
-      helps.set(current, (await program('bench/run.js', [current, ...subcommand, '--help'])).stdout);
-    for (const used of args.flatMap((arg) => /^--[\w-]+/.exec(arg) ?? []))
-      expect(helps.get(current), flag).toMatch(new RegExp(`^ {2}(-\\w, )?${used} `, 'm'));
-  }
+test.each(Object.keys(SCENARIOS))('%s starts, and prints its help', async (scenario) => {
+  expect((await program('bench/run.js', [scenario, '--help'])).stdout).toContain('--help');
 });
 
-test.skipIf(etcdMissing)(
-  'a released command measures another folder in turns, through its alias',
-  async () => {
-    const args = ['audit', '1000', '0.5', '1', `off,off@${ROOT}`, '--warmup', '0'];
-    const { stderr } = await program('bench/run.js', args);
-    expect(stderr).toContain('This is now: npm run bench -- settings 1000');
-    const { rows } = JSON.parse(await readFile(join(folder.path, 'reports/bench/audit.json'), 'utf8'));
-    expect(rows.map(({ name }: { name: string }) => name)).toEqual(['off', `off@${ROOT}`]);
-  },
-);
+test.skipIf(etcdMissing)('a scenario measures another folder in turns', async () => {
+  await program('bench/run.js', [
+    'settings',
+    '1000',
+    '0.5',
+    '1',
+    'off',
+    '--program',
+    `this,${ROOT}`,
+    '--warmup',
+    '0',
+  ]);
+  const { rows } = JSON.parse(await readFile(join(folder.path, 'reports/bench/settings.json'), 'utf8'));
+  expect(rows.map(({ name }: { name: string }) => name)).toEqual(['off', `off@${ROOT}`]);
+});
 
 test('the relay delays both directions between two commands', async () => {
   // The relay passes on whole packets, each with its length in two bytes before it.

@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
+import { QUESTIONS, SCENARIOS } from '../../bench/runner/scenarios.ts';
 import { comparisonText, interleave, summarize } from '../../bench/runner/interleave.ts';
 import { median, medianRatio, quantile } from '../../loadtest/results/statistics.ts';
 import { stealFromNow } from '../../loadtest/report/steal.ts';
@@ -51,4 +52,9 @@ test('steal time is a share of the ticks since the start', () => {
   const steal = stealFromNow(() => ticks);
   ticks = [550, 0, 10, 115, 0, 0, 0, 925];
   expect(steal()).toBe(0.25);
+});
+
+test.each(Object.entries(SCENARIOS))('%s is listed under one question', (_, [program]) => {
+  const path = program.href.slice(new URL('../../bench/', import.meta.url).href.length);
+  expect(Object.values(QUESTIONS).filter((folder) => folder.test(path))).toHaveLength(1);
 });

@@ -1,6 +1,6 @@
 /**
  * Tests three processes on two etcd clusters of three members with every kind of
- * fault: the short form of `npm run bench:faults`.
+ * fault: the short form of `npm run bench -- faults`.
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { failureTimes } from '../../src/platform/failure-times.ts';

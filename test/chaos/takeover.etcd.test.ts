@@ -21,7 +21,7 @@ import { etcdMissing } from '../servers/missing/etcd.ts';
 
 /**
  * No request times out, however slow the machine is. test/worker/ownership/takeover/takeover-time.test.ts checks
- * on a virtual clock how long a takeover takes, and `npm run bench:faults` measures it.
+ * on a virtual clock how long a takeover takes, and `npm run bench -- faults` measures it.
  */
 const PATIENT = { args: ['--request-timeout-ms', String(LIMITS.requestTimeoutMsMax)] };
 const PRELOAD = pathToFileURL(join(ROOT, 'test/chaos/thread-faults.js')).href;

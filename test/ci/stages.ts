@@ -5,9 +5,6 @@
  * stage's workers with compilers, JVMs or the simulation, and a file that has both runs alone.
  */
 import { randomInt } from 'node:crypto';
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { ROOT } from '../../harness/servers/holdfast.ts';
 
 export type Level = 'ci' | 'full';
 
@@ -46,9 +43,6 @@ export interface Stage {
 const WAITING_WORKERS = 3;
 const NEW_SEEDS = 100;
 
-const LATEST_RELEASE_ONLY = () => ({ HOLDFAST_TEST_RELEASES: 'latest' });
-const SELECTS_RELEASES = /\b(RELEASES_TO_RUN|releasesToRunSince)\b/;
-
 export const STAGES: readonly Stage[] = [
   { name: 'types', level: 'ci', purpose: 'the type check', script: 'typecheck', isCheck: true },
   {
@@ -85,8 +79,8 @@ export const STAGES: readonly Stage[] = [
     paths: [
       'audit/live/archive.audit',
       'audit/live/query-cost.audit',
-      'audit/live/releases.audit',
       'audit/live/stores.audit',
+      'stored-trail.audit',
       'doctor/archive.audit',
       'clients/exports.clients',
       'clients/linters.clients',
@@ -98,7 +92,6 @@ export const STAGES: readonly Stage[] = [
       'lossy-links.long',
     ],
     workers: WAITING_WORKERS,
-    env: LATEST_RELEASE_ONLY,
   },
   {
     name: 'leases',
@@ -115,7 +108,6 @@ export const STAGES: readonly Stage[] = [
       'embedded-restore.long',
     ],
     workers: WAITING_WORKERS,
-    env: LATEST_RELEASE_ONLY,
   },
   {
     name: 'serial',
@@ -125,7 +117,6 @@ export const STAGES: readonly Stage[] = [
     // The first allows no eviction besides those that it causes, and the second loads both cores.
     paths: ['chaos/eviction.etcd', 'bench/compare/compare.bench'],
     workers: 1,
-    env: LATEST_RELEASE_ONLY,
   },
   {
     name: 'slow',
@@ -154,6 +145,8 @@ export const STAGES: readonly Stage[] = [
       'cli/keys.long',
       'any-request.long',
       'e2e/age.long',
+      'stored-backups.etcd',
+      'stored-older.etcd',
     ],
     workers: WAITING_WORKERS,
   },
@@ -186,16 +179,6 @@ export const STAGES: readonly Stage[] = [
     workers: 1,
   },
   {
-    name: 'older-releases',
-    level: 'full',
-    purpose: 'upgrades from the releases before the latest',
-    paths: ['claim-format.etcd', 'activity-history.etcd', 'publisher-release.audit'],
-    repeats: (file) =>
-      stageOf(file)?.level === 'ci' && SELECTS_RELEASES.test(readFileSync(join(ROOT, file.path), 'utf8')),
-    workers: 1,
-    env: () => ({ HOLDFAST_TEST_RELEASES: 'older' }),
-  },
-  {
     name: 'etcd-3.7',
     level: 'full',
     purpose: 'storage conformance, backup and restore on etcd 3.7, and the upgrade from 3.6 under load',
@@ -203,12 +186,6 @@ export const STAGES: readonly Stage[] = [
     repeats: ({ path }) => /conformance\/store\.etcd|maintenance\/maintenance\.etcd/.test(path),
     workers: 1,
     env: () => ({ HOLDFAST_TEST_ETCD: '3.7' }),
-  },
-  {
-    name: 'previous-release',
-    level: 'full',
-    purpose: "the latest release's own tests of public behaviour, against this version",
-    script: 'test:previous-release',
   },
   {
     name: 'client-builds',
@@ -346,8 +323,7 @@ export const STAGES: readonly Stage[] = [
     name: 'workflows',
     level: 'full',
     purpose: 'actionlint',
-    script: 'lint:workflows',
-    isCheck: true,
+    paths: ['workflows.tools'],
   },
 ];
 

@@ -92,12 +92,11 @@ test('it can be imported by name, and files in the package by path', async () =>
   const program = `
     const { Holdfast } = await import('holdfast/client');
     const direct = await import('holdfast/dist/client/index.js');
-    const { CODES } = await import('holdfast/dist/errors.js');
     const { default: { name } } = await import('holdfast/package.json', { with: { type: 'json' } });
-    console.log(Holdfast === direct.Holdfast, CODES.lock_held.status, name);`;
+    console.log(Holdfast === direct.Holdfast, name);`;
   const args = ['--no-warnings', '--input-type=module', '--eval', program];
   const { stdout } = await run(process.execPath, args, { cwd: folder });
-  expect(stdout).toBe('true 409 holdfast\n');
+  expect(stdout).toBe('true holdfast\n');
 });
 
 test('the API reference has every entry of the package', async () => {

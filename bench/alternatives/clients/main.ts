@@ -1,5 +1,5 @@
 /**
- * `npm run bench:clients`: locks per second and the client's CPU time per lock, for the four clients beside redlock,
+ * `npm run bench -- clients`: locks per second and the client's CPU time per lock, for the four clients beside redlock,
  * redis-py's Lock, redsync and Redisson. In one process, each caller acquires and releases a lock of its own as
  * fast as it can. Both services sync to disk before they respond. The runs are interleaved, and each Redis library
  * that has a pool runs with several sizes.

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:console`: measures the CPU usage of a server with many held locks while viewers open and
+ * `npm run bench -- console`: measures the CPU usage of a server with many held locks while viewers open and
  * watch a console page, and without viewers before and after.
  */
 import type { Browser, BrowserContext } from 'playwright-core';

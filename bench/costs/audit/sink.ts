@@ -1,4 +1,4 @@
-/** `npm run bench:sink`: how many events per second `holdfast audit sink` moves from Kafka to PostgreSQL. */
+/** `npm run bench -- sink`: how many events per second `holdfast audit sink` moves from Kafka to PostgreSQL. */
 import { spawn } from 'node:child_process';
 import { hash } from 'node:crypto';
 import { once } from 'node:events';

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:cache`: tests the guarantees of cached reads, with three processes on one etcd.
+ * `npm run bench -- cache`: tests the guarantees of cached reads, with three processes on one etcd.
  *
  *   check   compares every response with the owner's while faults are injected into Redis
  *   locks   compares lock ops with and without a cache

@@ -1,4 +1,4 @@
-/** The part `aged` of `npm run bench:faults`: a failover after many ops that each had a commit of their own. */
+/** The part `aged` of `npm run bench -- faults`: a failover after many ops that each had a commit of their own. */
 import { randomBytes } from 'node:crypto';
 import { whole } from '../../../loadtest/report/text.ts';
 import { openEtcdStore } from '../../../src/storage/etcd/store.ts';

@@ -1,5 +1,5 @@
 /**
- * The failover targets of `npm run bench:faults`. Each measurement ends when a lock in every affected slot
+ * The failover targets of `npm run bench -- faults`. Each measurement ends when a lock in every affected slot
  * has been renewed, so it includes detection, eviction, recovery and routing.
  */
 import { isSafe } from '../../../loadtest/results/result.ts';

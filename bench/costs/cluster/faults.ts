@@ -1,5 +1,5 @@
 /**
- * `npm run bench:faults`: measures how long locks are unavailable during failures, with three processes on
+ * `npm run bench -- faults`: measures how long locks are unavailable during failures, with three processes on
  * two three-member etcd clusters. It has these parts:
  *
  *   kill, freeze   the time until the slots of a killed or frozen process are served again

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:held -- --events all`: what a small application notices of crashes and planned operations in
+ * `npm run bench -- held --events all`: what a small application notices of crashes and planned operations in
  * a cluster that holds many locks. API keys and quotas are on. Each event begins with current standby copies.
  */
 import { mkdirSync, writeFileSync } from 'node:fs';

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:held -- --sessions 10000`: what one process needs to acquire locks in sessions and keep them
+ * `npm run bench -- held --sessions 10000`: what one process needs to acquire locks in sessions and keep them
  * alive, against the same number of plain locks that nobody renews. Then a tenth of the sessions expire together.
  */
 import { CpuSampler, type ProcessCpu } from '../../../loadtest/cpu.ts';

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:processes`: measures the effect of more Holdfast processes and the cost of forwarding a
+ * `npm run bench -- processes`: measures the effect of more Holdfast processes and the cost of forwarding a
  * request between them. It runs 1, 2 and 3 processes on the same etcd shards, each with names that the
  * contacted process owns (local) and with names that another process owns (forwarded). The servers and the
  * load share this machine.

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:regions`: runs one lock service in three simulated regions on this machine, with realistic
+ * `npm run bench -- regions`: runs one lock service in three simulated regions on this machine, with realistic
  * network delays, and measures the targets of docs/operating/regions.md. It first measures latencies with
  * nothing else running. It then runs several services in parallel while regions are cut off, killed and
  * restored. Needs root and Linux; see network.ts.

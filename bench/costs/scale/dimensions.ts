@@ -1,4 +1,4 @@
-/** The dimensions of `bench:scale`. Most of them vary one setting of the baseline. */
+/** The dimensions of the scenario `scale`. Most of them vary one setting of the baseline. */
 import type { Dimension, Load, Point, Settings, System } from './point.ts';
 
 export const BASE_SYSTEM: System = { store: 'etcd', shards: 1, processes: 1, lanes: 1, distanceMs: 0 };

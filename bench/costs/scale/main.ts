@@ -1,11 +1,11 @@
 /**
- * `npm run bench:scale`: measures how rate, latency, CPU time and memory change with the number of shards,
+ * `npm run bench -- scale`: measures how rate, latency, CPU time and memory change with the number of shards,
  * workers, processes, clients, held locks, ops per frame and waiters, and with the distance to etcd. It fits
  * a model to the results, which estimates how many servers a given rate needs.
  *
- *   npm run bench:scale -- --quick                  a smoke test of all dimensions
- *   npm run bench:scale -- --only batch,distance    selected dimensions
- *   npm run bench:scale -- --plan 10000000          size a deployment for this rate, from the last run
+ *   npm run bench -- scale --quick                  a smoke test of all dimensions
+ *   npm run bench -- scale --only batch,distance    selected dimensions
+ *   npm run bench -- scale --plan 10000000          size a deployment for this rate, from the last run
  */
 import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';

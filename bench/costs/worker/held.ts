@@ -1,5 +1,5 @@
 /**
- * `npm run bench:held`: measures what a million held locks cost: the memory of
+ * `npm run bench -- held`: measures what a million held locks cost: the memory of
  * Holdfast and of each etcd, and the time until another process has taken over
  * the locks after a `kill -9`. With --events, it measures a cluster instead.
  */

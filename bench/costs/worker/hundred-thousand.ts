@@ -1,5 +1,5 @@
 /**
- * `npm run bench:100k`: takes and releases 100,000 different locks over binary
+ * `npm run bench -- 100k`: takes and releases 100,000 different locks over binary
  * WebSockets and two etcd shards, and reports how evenly the shards are used. It
  * exits with 1 when an op failed or a shard got less than 40 % of the ops.
  */

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:lane`: measures the CPU time of a worker for each op,
+ * `npm run bench -- lane`: measures the CPU time of a worker for each op,
  * without sockets and without a real store. One thread makes batches of ops on
  * random locks (acquires and releases, renewals, or reads) and hands them to the
  * worker as fast as it responds. Commits are not written but take a fixed time, so

@@ -6,7 +6,7 @@ import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { drawGraph, drawTable, readPanels } from '../../../../bench/costs/panels/draw.ts';
+import { drawGraph, drawTable, readPanels } from './draw-panels.ts';
 import { postgresFolder } from '../../../../src/cli/dev/local-archive.ts';
 import { isFree } from '../../../../src/cli/dev/servers/ports.ts';
 import { etcdMissing } from '../../../servers/missing/etcd.ts';

@@ -30,7 +30,7 @@ import org.springframework.integration.leader.DefaultCandidate;
 import org.springframework.integration.leader.event.OnGrantedEvent;
 import org.springframework.integration.support.leader.LockRegistryLeaderInitiator;
 
-/** Spring's own leader election, against the real server that `npm run test:clients` starts. */
+/** Spring's own leader election, against the real server that `npm run test:group -- clients` starts. */
 @EnabledIfEnvironmentVariable(named = "HOLDFAST_TEST_URL", matches = ".+")
 class HoldfastLockRegistryTest {
   private static final Duration TWO_SECONDS = Duration.ofSeconds(2);

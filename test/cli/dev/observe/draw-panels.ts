@@ -1,8 +1,8 @@
 /** Draws panels of the dashboards in deploy/grafana as SVG, from a running Prometheus and Holdfast. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { barChart, lineChart, type Series } from '../../../loadtest/report/charts.ts';
-import { ROOT } from '../../../harness/servers/holdfast.ts';
+import { barChart, lineChart, type Series } from '../../../../loadtest/report/charts.ts';
+import { ROOT } from '../../../../harness/servers/holdfast.ts';
 
 interface Titled {
   readonly title: string;
