@@ -241,8 +241,8 @@ export interface ShardStore {
   revokeLease(lease: string): Promise<void>;
 
   /**
-   * Deletes the history up to `revision`, and resolves when its space is free, which may take minutes. It never
-   * begins while an earlier compaction runs, whoever requested that. After a long wait for one, it may delete
+   * Deletes the history up to `revision`, and resolves when its space is free, which may take minutes. It first
+   * waits for an earlier compaction, whoever requested that. After a long wait for one, it may delete
    * nothing and resolve with 'waited', so that the caller can choose a newer revision.
    */
   compact(revision: number): Promise<void | 'waited'>;

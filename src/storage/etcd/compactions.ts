@@ -10,25 +10,27 @@
  *
  *   is the recorded revision readable? ── yes ──► request ──► barrier ──► record the revision
  *      └─ no ──► barrier ── it was quick ──────────┘
+ *
+ * A member that is hung looks like one with a long compaction. So the barrier goes to every address, and the first
+ * member to pass it shows how long this compaction takes. The others get only a bounded time after that.
  */
 import { within } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { COMPACTION_KEY } from '../slots/records.ts';
-import { isReadable, ShardError, type ShardStore } from '../store.ts';
+import { type AddressFailure, isReadable, ShardError, type ShardStore } from '../store.ts';
 import { Channel } from './channel/channel.ts';
 import { Session } from './channel/session.ts';
 import type { Address } from './grpc/addresses.ts';
 import type { Access } from './grpc/credentials.ts';
+import { noneReached } from './grpc/failure.ts';
 import { grpcPieces } from './grpc/messages.ts';
 import { Method } from './grpc/methods.ts';
 import { encodeCompaction } from './grpc/rare-messages.ts';
 
 /** The revision of an empty etcd. It has no history, so a request to compact it is only a barrier. */
 const FIRST_REVISION = 1;
-/** Pings detect a dead member sooner. But one that is sent a snapshot of the leader meanwhile never responds. */
-const REQUEST_MS_MAX = 300_000;
-/** A member is skipped after this many failures. One is not enough, because an election fails all open calls. */
-const BARRIER_FAILURES_MAX = 2;
+/** The deadline of a barrier's call. `passBarriers` usually ends the call much sooner. */
+const BARRIER_MS_MAX = 600_000;
 
 interface CompactionRecord {
   /** The revision of the last compaction that is known to have finished. */
@@ -36,6 +38,9 @@ interface CompactionRecord {
   /** That compaction was slow, or the running one is. */
   readonly isSlow: boolean;
 }
+
+/** Whom a compaction waits for. */
+type Members = 'first' | 'all';
 
 type Store = Pick<ShardStore, 'get' | 'range' | 'txn'>;
 
@@ -81,61 +86,69 @@ export class Compactions {
     if (revision === last.modRevision && revision === last.revision + 1) return;
     const mayBeRunning = !(await isReadable(this.store, COMPACTION_KEY, last.revision));
     // After a long wait, `revision` is too old to be worth a walk through all keys.
-    if (mayBeRunning && (await this.request(FIRST_REVISION, last))) return 'waited';
-    await this.writeRecord({ revision, isSlow: await this.request(revision, last) });
+    if (mayBeRunning && (await this.request(FIRST_REVISION, last, 'first'))) return 'waited';
+    await this.writeRecord({ revision, isSlow: await this.request(revision, last, 'all') });
   }
 
-  /** Resolves when all members have finished, with whether that was slow. */
-  private async request(revision: number, last: CompactionRecord): Promise<boolean> {
-    const pieces = grpcPieces(encodeCompaction(revision));
-    const call = this.channel.run('idempotent', this.access.limits.callTimeoutMs, ({ session, token }) =>
-      session.call(Method.compact, token, pieces, REQUEST_MS_MAX),
-    );
-    const finished = call.catch(ignoreCompacted).then(() => this.waitForMembers());
+  /** Resolves when the members have finished, with whether that was slow. */
+  private async request(revision: number, last: CompactionRecord, members: Members): Promise<boolean> {
+    const message = encodeCompaction(revision, { isPhysical: false });
+    await this.channel.request('idempotent', Method.compact, message, () => {}).catch(ignoreCompacted);
+    const finished = this.waitFor(members);
     if ((await within(LIMITS.slowCompactionMs, finished, () => 'slow' as const)) !== 'slow') return false;
     if (!last.isSlow) await this.writeRecord({ revision: last.revision, isSlow: true });
     await finished;
     return true;
   }
 
-  /** Each member compacts on its own. A slower one would fill up, and its alarm stops the whole cluster. */
-  private async waitForMembers(): Promise<void> {
-    const { addresses, endpoints, limits } = this.access;
-    if (!addresses.areSeveral) return;
-    const members: Address[] = [];
-    for await (const address of addresses.ofAll(endpoints, limits.commitTimeoutMs)) members.push(address);
-    await Promise.all(members.map((address) => this.waitForMember(address)));
+  /** Starts over while no member has finished, because a balancer may have chosen a hung one. */
+  private async waitFor(members: Members): Promise<void> {
+    const startedAt = performance.now();
+    while (!(await this.passBarriers(members, startedAt)));
   }
 
-  /** A member that is down or cut off is skipped, because the others must still be compacted. */
-  private async waitForMember(address: Address): Promise<void> {
-    for (let failures = 0; failures < BARRIER_FAILURES_MAX && !this.isClosed;) {
-      const startedAt = performance.now();
-      try {
-        return await this.passBarrier(address);
-      } catch (error) {
-        if (!(error instanceof ShardError)) throw error;
-        if (error.outcome === 'rejected') return;
-        // A member that can't apply the request says so within seconds. So this one is still compacting.
-        const isBusy = performance.now() - startedAt > LIMITS.compactionMsMax / 2;
-        if (!isBusy) failures++;
-      }
-    }
-  }
-
-  private async passBarrier(address: Address): Promise<void> {
-    const session = await Session.open(this.access, address, this.access.limits.commitTimeoutMs / 2);
-    this.barriers.add(session);
+  /** Returns false if no member has passed in time. @throws ShardError if every address has failed */
+  private async passBarriers(members: Members, startedAt: number): Promise<boolean> {
+    const { addresses, endpoints, limits, shard } = this.access;
+    const failures: AddressFailure[] = [];
+    const sessions: Promise<Session>[] = [];
+    for await (const address of addresses.ofAll(endpoints, limits.commitTimeoutMs, failures))
+      sessions.push(this.open(address));
+    const barriers = sessions.map((session) => this.passBarrier(session));
     try {
-      if (this.isClosed) return;
-      const pieces = grpcPieces(encodeCompaction(FIRST_REVISION));
-      await this.channel.login
-        .withToken((token) => session.call(Method.compact, token, pieces, LIMITS.compactionMsMax, true))
-        .catch(ignoreCompacted);
+      const first = Promise.any(barriers).catch(({ errors }: AggregateError) => {
+        throw errors.length > 0 ? errors[0] : noneReached(shard, failures);
+      });
+      if ((await within(LIMITS.compactionMemberMs, first, () => 'late' as const)) === 'late') return false;
+      // A member that falls behind fills up, and its alarm stops the cluster. So one may take twice as long.
+      const othersMs = Math.max(LIMITS.compactionMemberMs, performance.now() - startedAt);
+      if (members === 'all') await within(othersMs, Promise.allSettled(barriers));
+      return true;
     } finally {
-      this.barriers.delete(session);
-      session.cut('the call is over');
+      for (const session of sessions)
+        session.then(
+          (one) => one.cut('the wait is over'),
+          () => {},
+        );
     }
+  }
+
+  private async open(address: Address): Promise<Session> {
+    const timeoutMs = this.access.limits.commitTimeoutMs / 2;
+    const session = await Session.open(this.access, address, timeoutMs, (ended) =>
+      this.barriers.delete(ended),
+    );
+    this.barriers.add(session);
+    if (this.isClosed) session.cut('closed');
+    return session;
+  }
+
+  private async passBarrier(opening: Promise<Session>): Promise<void> {
+    const session = await opening;
+    const pieces = grpcPieces(encodeCompaction(FIRST_REVISION));
+    await this.channel.login
+      .withToken((token) => session.call(Method.compact, token, pieces, BARRIER_MS_MAX, true))
+      .catch(ignoreCompacted);
   }
 
   private async readRecord(): Promise<CompactionRecord & { readonly modRevision: number }> {

@@ -47,7 +47,8 @@ const BACKGROUND_TASKS: readonly ((inputs: TaskInputs) => BackgroundTask)[] = [
     return {
       name: 'compaction',
       consequence: 'the history of etcd is not compacted, so its database grows',
-      isActive: isOldest,
+      // An embedded store keeps no history.
+      isActive: () => shard.store.engine.isShared && isOldest(),
       onInactive: () => compactor.forgetLag(),
       isDue: (sinceMs) => sinceMs > LIMITS.compactEveryMs,
       run: () => compactor.compact(),

@@ -1,11 +1,15 @@
 /** These members compact one key per step, so a hundred keys stand for a large audit backlog. */
+import { once } from 'node:events';
 import { writeFile } from 'node:fs/promises';
+import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { until } from '../../../harness/patience.ts';
 import { type EtcdCluster, shardOn, startTestEtcd } from '../../../harness/servers/etcd.ts';
 import { temporaryFolder } from '../../../harness/servers/holdfast.ts';
+import { TcpBalancer } from '../../../harness/servers/tcp-balancer.ts';
 import { provideProgram } from '../../../src/cli/dev/programs/table.ts';
+import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
 import { type EtcdStore, openEtcdStore } from '../../../src/storage/etcd/store.ts';
 import { COMPACTION_KEY } from '../../../src/storage/slots/records.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
@@ -14,6 +18,8 @@ import { setLimits } from '../../worker/rig.ts';
 const FINISHED = 'etcd_debugging_mvcc_db_compaction_total_duration_milliseconds_count';
 const REQUESTED_REVISION = 'etcd_debugging_mvcc_compact_revision';
 const CALLS = 'grpc_server_started_total{grpc_method="Compact"';
+/** The request, and the barrier. */
+const CALLS_PER_COMPACTION = 2;
 const SLOW = [
   ['compaction-batch-limit', '1'],
   ['compaction-sleep-interval', '10ms'],
@@ -25,8 +31,20 @@ async function start(options: Parameters<typeof startTestEtcd>[0] = {}): Promise
   return cluster;
 }
 
-function open(cluster: EtcdCluster): EtcdStore {
-  const store = openEtcdStore(shardOn(cluster));
+/** Only the last of three members compacts one key per step. */
+async function startWithSlowMember(sleep: string): Promise<EtcdCluster> {
+  const folder = await temporaryFolder();
+  onTestFinished(() => folder.remove());
+  const etcd = await provideProgram('etcd');
+  const path = join(folder.path, 'etcd');
+  const slowFlags = `--compaction-batch-limit=1 --compaction-sleep-interval=${sleep}`;
+  const script = `#!/bin/sh\ncase "$*" in *--name=m2*) slow='${slowFlags}';; esac\nexec '${etcd.path}' "$@" $slow\n`;
+  await writeFile(path, script, { mode: 0o755 });
+  return start({ members: 3, binary: { ...etcd, path } });
+}
+
+function open(cluster: EtcdCluster, endpoints = cluster.endpoints): EtcdStore {
+  const store = openEtcdStore(shardOn({ ...cluster, endpoints }));
   onTestFinished(() => store.close());
   return store;
 }
@@ -65,12 +83,12 @@ async function expectSecondWaits({ endpoints: [url] }: EtcdCluster, store: EtcdS
 
 describe.skipIf(etcdMissing)('a compaction waits for', () => {
   it('one that has timed out, without another call to etcd', async () => {
-    setLimits({ compactionMsMax: 50 });
+    setLimits({ compactionMsMax: 50, compactionMemberMs: 60_000 });
     const cluster = await start({ settings: SLOW });
     const store = open(cluster);
     await begin(cluster, store);
     await expectSecondWaits(cluster, store);
-    expect(await metric(cluster.endpoints[0], CALLS)).toBe(2);
+    expect(await metric(cluster.endpoints[0], CALLS)).toBe(2 * CALLS_PER_COMPACTION);
   });
 
   it('one of a process that has stopped', async () => {
@@ -95,14 +113,8 @@ describe.skipIf(etcdMissing)('a compaction waits for', () => {
   });
 
   it('the slowest member, but not for one that is down', async () => {
-    const folder = await temporaryFolder();
-    onTestFinished(() => folder.remove());
-    const etcd = await provideProgram('etcd');
-    const path = join(folder.path, 'etcd');
-    const slowFlags = SLOW.map(([name, value]) => `--${name}=${value}`).join(' ');
-    const script = `#!/bin/sh\ncase "$*" in *--name=m2*) slow='${slowFlags}';; esac\nexec '${etcd.path}' "$@" $slow\n`;
-    await writeFile(path, script, { mode: 0o755 });
-    const cluster = await start({ members: 3, binary: { ...etcd, path } });
+    setLimits({ compactionMemberMs: 60_000 });
+    const cluster = await startWithSlowMember('10ms');
     const store = open(cluster);
     await store.compact(await write(store, 100));
     expect(await metric(cluster.endpoints[2], FINISHED)).toBe(1);
@@ -112,15 +124,63 @@ describe.skipIf(etcdMissing)('a compaction waits for', () => {
   });
 });
 
+describe.skipIf(etcdMissing)(
+  'compactions go on, also after a restart, beside a member that never finishes',
+  () => {
+    async function expectProgress(cluster: EtcdCluster, endpoints: readonly string[]): Promise<void> {
+      setLimits({ compactionMemberMs: 200, slowCompactionMs: 100, compactionMsMax: 2_000 });
+      const stopped = open(cluster, endpoints);
+      await begin(cluster, stopped);
+      await stopped.close();
+      const store = open(cluster, endpoints);
+      for (let round = 0; round < 3; round++) {
+        const revision = await write(store);
+        await until(async () => {
+          await store.compact(revision).catch(() => {});
+          return (await metric(cluster.endpoints[0], REQUESTED_REVISION)) === revision;
+        });
+      }
+      expect(await metric(cluster.endpoints[2], FINISHED)).toBe(0);
+    }
+
+    it.each(['first', 'last'])('which is the %s endpoint', async (position) => {
+      const cluster = await startWithSlowMember('1h');
+      await expectProgress(cluster, position === 'last' ? cluster.endpoints : cluster.endpoints.toReversed());
+    });
+
+    it('behind a balancer', async () => {
+      const cluster = await startWithSlowMember('1h');
+      const balancer = await TcpBalancer.start(
+        [2, 2, 0].map((i) => Number(new URL(cluster.endpoints[i]).port)),
+      );
+      onTestFinished(() => balancer.stop());
+      await expectProgress(cluster, [balancer.url]);
+    });
+
+    it('among endpoints of which most are dead or hung', async () => {
+      const cluster = await startWithSlowMember('1h');
+      const hung = createServer((socket) => socket.on('error', () => {}).resume());
+      await once(hung.listen(0, '127.0.0.1'), 'listening');
+      onTestFinished(() => void hung.close());
+      const ports = [(hung.address() as AddressInfo).port, ...(await freePorts(1))];
+      await expectProgress(cluster, [
+        ...cluster.endpoints.slice(1),
+        ...ports.map((port) => `http://127.0.0.1:${port}`),
+      ]);
+    });
+  },
+);
+
 describe.skipIf(etcdMissing)('the record of the last compaction', () => {
   it('spares the next process a barrier, and does not keep an idle shard busy', async () => {
+    setLimits({ compactionMemberMs: 60_000 });
     const cluster = await start();
     const [first, next] = [open(cluster), open(cluster)];
     await first.compact(await write(first));
     await next.compact(await write(next));
     const { revision } = await next.status();
     await next.compact(revision);
-    expect(await metric(cluster.endpoints[0], CALLS)).toBe(2);
+    expect(await metric(cluster.endpoints[0], CALLS)).toBe(2 * CALLS_PER_COMPACTION);
     expect((await next.status()).revision).toBe(revision);
   });
 

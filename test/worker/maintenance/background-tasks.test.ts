@@ -82,3 +82,13 @@ it('publishes the lag of compactions, only in the worker that compacts', async (
   expect(compacting).toBeGreaterThan(2 * LIMITS.compactionMsMax);
   rig.check();
 });
+
+it('reports no failing compaction for an embedded shard, which has no history', async () => {
+  const rig = await WorkerRig.begin();
+  rig.store.engine = 'embedded';
+  const { connection, counters } = rig.start('a');
+  await rig.run(1_000);
+  connection.status = () => Promise.reject(new ShardError('unknown', 'broken'));
+  await rig.run(LIMITS.sweepEveryMs + LIMITS.taskFailuresMin * LIMITS.statusEveryMs);
+  expect(counters.failingTasks(0)).toEqual(['size_check']);
+});

@@ -108,8 +108,9 @@ function entriesOf(response: WireReader): readonly KeyValue[] {
   return entries;
 }
 
-export function encodeCompaction(revision: number): Uint8Array {
-  return message([1, revision], [2, true]);
+/** A member responds to a physical request only when it has finished all its compactions. */
+export function encodeCompaction(revision: number, { isPhysical = true } = {}): Uint8Array {
+  return message([1, revision], [2, isPhysical]);
 }
 
 export function encodeLeaseGrant(seconds: number): Uint8Array {
