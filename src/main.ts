@@ -57,6 +57,7 @@ import { checkAdvertised } from './cluster/peers/probe.ts';
 import { webSocketTransport } from './cluster/peers/transport.ts';
 import { openReadCache } from './api/cache/open.ts';
 import { openShards } from './cluster/admin/open-shards.ts';
+import { Finalizer } from './cluster/admin/finalizer.ts';
 import { ShardList, type ShardListHost } from './cluster/admin/shard-list.ts';
 import { ShardOperator } from './cluster/admin/shard-operator.ts';
 import { GatewayDirectory } from './cluster/gateway/directory.ts';
@@ -77,6 +78,7 @@ import type { Traces } from './platform/traces/traces.ts';
 import { VERSION } from './platform/version.ts';
 import { beginWarmUp, endWarmUp } from './platform/v8/warm-up.ts';
 import type { Log } from './platform/log.ts';
+import type { UpgradeGate } from './platform/upgrade-gate.ts';
 
 export interface Server {
   readonly url: string;
@@ -110,6 +112,7 @@ interface Context extends Prepared {
   readonly port: number;
   readonly cluster: ClusterRecord;
   readonly list: ShardList;
+  readonly upgrade: UpgradeGate;
 }
 
 /** Adds the parts that the front's requests and reports use. */
@@ -124,6 +127,7 @@ interface Services extends Context {
   /** Undefined in a gateway. */
   readonly keeper: KeeperThread | undefined;
   readonly gateways: GatewayDirectory;
+  readonly finalizer: Finalizer;
   /** Undefined if tracing is off. */
   readonly traces: Traces | undefined;
   readonly core: FrontCore;
@@ -147,10 +151,10 @@ export async function serve(settings: Settings, log: Log, failed: (error: Error)
   const { shardsFile, secrets, outages, listener, notice, lock, pool } = prepared;
   try {
     const port = await listener.listen(settings.host, settings.port);
-    const { cluster, plan } = await openShards(settings, shardsFile, outages, log, lock);
+    const { cluster, plan, upgrade } = await openShards(settings, shardsFile, outages, log, lock);
     if (notice !== undefined) log.info({}, notice);
     const list = new ShardList(plan, settings.region);
-    const services = await startServices({ ...prepared, port, cluster, list }, failed);
+    const services = await startServices({ ...prepared, port, cluster, list, upgrade }, failed);
     const parts = { ...services, front: createFront(services) };
     await start(parts);
     const descriptors = watchDescriptors(systemClock, log);
@@ -231,7 +235,28 @@ async function startServices(context: Context, failed: (error: Error) => void): 
   const { routing, connections } = core;
   const cache = openReadCache(settings, { ...cluster, slots: routing.slots }, routing, connections, log);
   const gateways = new GatewayDirectory(list, (shard) => openStore(shard, settings.data), systemClock);
-  return { ...context, progress, counters, memoryLimit, audit, keeper, gateways, traces, core, cache };
+  const finalizer = new Finalizer({
+    gate: context.upgrade,
+    process: core.settings.identity,
+    shards: () => list.current.filter(isSharedShard),
+    openStore: (shard) => openStore(shard, settings.data),
+    clock: systemClock,
+    log,
+  });
+  core.cluster.upgradeDetail = () => finalizer.detail;
+  return {
+    ...context,
+    progress,
+    counters,
+    memoryLimit,
+    audit,
+    keeper,
+    gateways,
+    finalizer,
+    traces,
+    core,
+    cache,
+  };
 }
 
 async function startAudit({ settings, list, cluster, log }: Context): Promise<AuditThread | undefined> {
@@ -267,13 +292,15 @@ function trailOf({ settings, core, audit, log }: Services): AuditTrail | undefin
   return new RelayedTrail(owners, own, log);
 }
 
-function createCore({ settings, port, cluster, list, secrets, pool, outages, log }: Context): FrontCore {
+function createCore(context: Context): FrontCore {
+  const { settings, port, cluster, list, upgrade, secrets, pool, outages, log } = context;
   const identity = newProcessIdentity(settings, port);
   const places = cluster.places && new Places(cluster.places);
   return new FrontCore({
     identity,
     layout: { slots: places?.slots ?? cluster.slots, places, hashKey: parseHashKey(cluster.hashKey) },
     shards: list,
+    upgrade,
     requestTimeoutMs: settings.requestTimeoutMs,
     clock: systemClock,
     defer: atEndOfTurn,
@@ -386,6 +413,7 @@ async function start(parts: Parts): Promise<void> {
       if (pool instanceof WorkerPool) pool.setMemoryLimit(bytes);
     });
     list.start(shardListHost(parts));
+    parts.finalizer.start();
     await secrets.watch({ front, listener, shards: () => list.current });
     await core.ready();
     beginWarmUp(systemClock);
@@ -405,6 +433,7 @@ async function startWorkers(pool: WorkerPool, parts: Parts): Promise<void> {
     slots: core.routing.slots,
     dataFolder: settings.data,
     progress,
+    upgrade: parts.upgrade.memory,
     requestTimeoutMs: settings.requestTimeoutMs,
     cacheConnection: cache?.connection ?? 0,
     hasTrail: audit !== undefined,
@@ -501,7 +530,7 @@ async function stopParts(parts: Parts): Promise<void> {
   endWarmUp();
   parts.secrets.watcher.stop();
   parts.memoryLimit.stop();
-  await core.stopWorkers();
+  await Promise.all([parts.finalizer.stop(), core.stopWorkers()]);
   listener.rejectConnections();
   await Promise.all([audit?.stop(), core.peersLeft(LIMITS.peersLeaveMs)]);
   await Promise.all([front.close(), keeper?.stop(), parts.gateways.close(), traces?.close()]);

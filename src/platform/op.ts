@@ -360,9 +360,9 @@ export class Op {
     this.permits = 0;
   }
 
-  /** The oldest format of claims that can store the op's effect (storage/slots/formats.ts). */
-  get claimFormat(): number {
-    return this.permits !== 0 || this.kind === Kind.downgrade ? 2 : 1;
+  /** Whether the previous release could not read the op or its effect (upgrade-gate.ts). */
+  get needsFinalUpgrade(): boolean {
+    return false;
   }
 
   /** Whether the op has none of the optional fields. */

@@ -19,6 +19,7 @@ import type { WorkerShards, WorkerStart, WorkerTask } from './channel/messages.t
 import { WorkerLoop } from './loop/loop.ts';
 import { ShardPositions } from './shard/shard-positions.ts';
 import type { SiblingMessage } from './shard/sibling-messages.ts';
+import { UpgradeGate } from '../platform/upgrade-gate.ts';
 
 const UNCLEAN_STOP =
   "the shard's last commits stay in commits.log, where the next start finds them. " +
@@ -51,6 +52,7 @@ function start(task: WorkerStart): void {
     ...task,
     stores: [...stores],
     places,
+    upgrade: new UpgradeGate(task.upgrade),
     positions: new ShardPositions(served, new PositionFiles(dataFolder), systemClock, () => randomHex(8)),
     clock: systemClock,
     keeper: new PortKeeper(task.keeperPort, task.worker),

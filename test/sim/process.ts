@@ -41,6 +41,7 @@ import type { Random } from '../../harness/random.ts';
 import { Domain, type Scheduler } from './world/scheduler.ts';
 import { SimClock } from './world/sim-clock.ts';
 import type { ShardFollower, SlotOwner } from '../../src/worker/channel/ports.ts';
+import { UpgradeGate } from '../../src/platform/upgrade-gate.ts';
 
 export interface ProcessOptions {
   readonly id: string;
@@ -359,6 +360,7 @@ export class SimProcess implements Station {
       worker: index,
       workers,
       process: this.front.core.settings.identity,
+      upgrade: this.front.core.upgrade,
       stores: connections,
       places,
       ...(files && {
@@ -425,6 +427,7 @@ export class SimProcess implements Station {
       callers,
       layout,
       shards: this.list,
+      upgrade: UpgradeGate.opened(),
       requestTimeoutMs,
       honestClocks,
       clock: this.clock.for(this.domain),

@@ -35,6 +35,7 @@ import { checkStores } from '../sim/checks/store-audit.ts';
 import { type WorkerOp, opOfWords, type ParsedResponse, parseResponse } from './words.ts';
 import type { WorkerDependencies } from '../../src/worker/shard/dependencies.ts';
 import type { SiblingMessage } from '../../src/worker/shard/sibling-messages.ts';
+import { UpgradeGate } from '../../src/platform/upgrade-gate.ts';
 
 export const SLOTS = 64;
 export const REQUEST_TIMEOUT_MS = 8_000;
@@ -71,6 +72,9 @@ export class WorkerRig {
   /** Creates the ShardPositions for workers that are started from now on. */
   positionsOf: ((store: ShardStore, clock: Clock) => ShardPositions) | undefined;
   private readonly random: Random;
+
+  /** For a shut gate, replace it before the workers start. */
+  upgrade = UpgradeGate.opened();
 
   private constructor(seed: number, shards: number) {
     this.random = new Random(seed);
@@ -240,6 +244,7 @@ export class RigWorker {
     this.connection = connection;
     this.clock = clock;
     this.worker = new WorkerLoop({
+      upgrade: rig.upgrade,
       worker: settings.worker ?? 0,
       workers: settings.workers ?? 1,
       process: {

@@ -19,6 +19,7 @@ import type { ShardStore } from '../../../src/storage/store.ts';
 import { openCluster } from '../../../src/storage/slots/bootstrap.ts';
 import { hashBytes, type HashKey, parseHashKey, slotOf } from '../../../src/storage/slots/hash.ts';
 import { number, runScenario, scenarioCommand } from '../../runner/scenario.ts';
+import { UpgradeGate } from '../../../src/platform/upgrade-gate.ts';
 
 const NAMES = 131_072;
 const NAME_BYTES = 21;
@@ -133,6 +134,7 @@ class Bed {
     );
     this.feed = new Feed(parseHashKey(cluster.hashKey));
     this.worker = new WorkerLoop({
+      upgrade: UpgradeGate.opened(),
       worker: 0,
       workers: 1,
       process: { id: 'bench', address: '', version: '0' },

@@ -32,6 +32,8 @@ const NO_OWNER = 'this gateway is waiting for an owner to start';
 
 export class ClusterView {
   space: () => readonly ResourceUse[] = () => [];
+  /** Why the upgrade is not final yet. */
+  upgradeDetail: () => string | undefined = () => undefined;
   readonly pending: PendingWork;
   private readonly identity: ProcessIdentity;
   /** The list may grow. A shard with an empty name has been removed. */
@@ -174,6 +176,7 @@ export class ClusterView {
       shards,
       unowned: this.routing.unowned.groups,
       pending: this.pending.report(),
+      upgrade: { final: this.routing.upgrade.isFinal, detail: this.upgradeDetail() },
       cutOff: this.access.cutOff?.reason,
     });
   }

@@ -35,6 +35,7 @@ import { InboundPeers, type PeerContext } from '../transports/sockets/peer-socke
 import type { ShardFollower, SlotOwner } from '../../worker/channel/ports.ts';
 import { StallDetector } from '../../platform/stall-detector.ts';
 import { StaleRequests } from '../admission/stale-requests.ts';
+import type { UpgradeGate } from '../../platform/upgrade-gate.ts';
 
 export interface FrontCoreSettings {
   readonly identity: ProcessIdentity;
@@ -47,6 +48,7 @@ export interface FrontCoreSettings {
     readonly plan?: ShardsPlan;
   };
   readonly requestTimeoutMs: number;
+  readonly upgrade: UpgradeGate;
   readonly clock: Clock;
   /** Runs a function at the end of the event-loop turn. */
   readonly defer: (run: () => void) => void;
@@ -76,6 +78,7 @@ const CONNECTION_SWEEP_EVERY = 5;
 
 export class FrontCore {
   readonly settings: FrontCoreSettings;
+  readonly upgrade: UpgradeGate;
   readonly connections: Connections;
   readonly collector: Collector;
   readonly routing: Routing;
@@ -102,6 +105,7 @@ export class FrontCore {
     const { identity, layout, shards, requestTimeoutMs, clock, defer, transport, workers, outages, log } =
       settings;
     this.settings = settings;
+    this.upgrade = settings.upgrade;
     this.staleRequests = new StaleRequests(this.stalls, requestTimeoutMs);
 
     const connections = (this.connections = new Connections(defer));
@@ -113,6 +117,7 @@ export class FrontCore {
       shards: shards.names,
       requestTimeoutMs,
       process: identity.id,
+      upgrade: settings.upgrade,
       clock,
       log,
     }));

@@ -102,7 +102,7 @@ function begin(record: ClusterRecord, file: PlacedFile): ClusterRecord {
   const { slots, birth, born, format } = record;
   const [first, ...others] = plannedPlaces(file);
   const places = [{ ...first, slots, birth, born }, ...others];
-  return { ...record, format: 3, place: first.name, places, adding: format as 1 | 2 };
+  return { ...record, format: format < 3 ? 3 : format, place: first.name, places, adding: format };
 }
 
 function undo(record: ClusterRecord): ClusterRecord {

@@ -15,17 +15,24 @@ import { addPlaces } from './add-places.ts';
 import { checkNoneMissedRestore } from './missed-restore.ts';
 import { checkNoneMissing } from './missing-shards.ts';
 import { predecessorsIn, readPlan } from './plan-copies.ts';
+import { checkReleases } from './upgrade-survey.ts';
 import { engineOf, isSharedShard } from '../../storage/engines.ts';
 import { checkClusterId, checkExpectedCluster, recordCluster } from '../../storage/expected-cluster.ts';
 import type { DataFolderLock } from '../../storage/local-shards.ts';
 import { openStore } from '../../storage/open.ts';
 import { outageOf } from '../../storage/outage.ts';
 import { prefixEnd, ShardError, type ShardStore } from '../../storage/store.ts';
-import { asUnreachable, ClusterUnreachable, openCluster } from '../../storage/slots/bootstrap.ts';
+import {
+  asUnreachable,
+  type ClusterFile,
+  ClusterUnreachable,
+  openCluster,
+} from '../../storage/slots/bootstrap.ts';
 import { openPlaces } from '../../storage/slots/place-bootstrap.ts';
 import { isServedIn } from '../../storage/slots/places.ts';
 import { probeKey, TERM_PREFIX, type ClusterRecord, USAGE_PREFIX } from '../../storage/slots/records.ts';
 import { firstShards, type ShardsPlan, weightIn, weightsOf } from '../../storage/slots/shards-plan.ts';
+import { UpgradeGate } from '../../platform/upgrade-gate.ts';
 
 const RETRY_MS = 1_000;
 const NOT_RECORDED =
@@ -47,7 +54,7 @@ export async function openShards(
   outages: Outages,
   log: Log,
   lock: DataFolderLock,
-): Promise<OpenedShards> {
+): Promise<OpenedShards & { readonly upgrade: UpgradeGate }> {
   const stores = shardsFile.shards.map((shard) => openStore(shard, settings.data));
   const served = shardsFile.shards.filter((shard) => isServedIn(shard, settings.region));
   let diagnosis: Promise<readonly ShardSettings[]> | undefined;
@@ -56,6 +63,11 @@ export async function openShards(
     for (;;) {
       try {
         const { cluster, plan } = await joinCluster(stores, shardsFile, settings, log);
+        const upgrade = new UpgradeGate();
+        // The folder's lock proves that no other process uses embedded shards.
+        const isAlone = !plan.shards.some(isSharedShard);
+        if ((await checkReleases(stores, systemClock)) || (isAlone && !settings.allowRollback))
+          upgrade.open();
         lock.acquireFor(plan.shards);
         for (const shard of plan.shards)
           if (!stores.some(({ name }) => name === shard.name)) await openUnlisted(shard, settings.data, lock);
@@ -65,7 +77,7 @@ export async function openShards(
           });
         warnIfAlone(settings, cluster, plan, log);
         void reportUnchecked();
-        return { cluster, plan };
+        return { cluster, plan, upgrade };
       } catch (error) {
         // A low limit may be the cause.
         if (error instanceof ShardError) await reportUnchecked();
@@ -137,7 +149,12 @@ export async function joinCluster(
   for (const store of stores) await asUnreachable(store, deleteOldTerms(store));
   await checkExpectedCluster(stores, shardsFile.shards, settings);
   if (settings.role === 'gateway') await checkBootstrapped(own, shardsFile.shards);
-  const cluster = await open(stores, shardsFile, settings.region, log);
+  const cluster = await open(
+    stores,
+    { ...shardsFile, allowsRollback: settings.allowRollback },
+    settings.region,
+    log,
+  );
   await checkClusterId(cluster.id, shardsFile.shards, settings);
   await checkNoneMissedRestore(own);
   await checkVersions(own, log);
@@ -152,7 +169,7 @@ export async function joinCluster(
 
 async function open(
   stores: readonly ShardStore[],
-  file: ShardsFile,
+  file: ClusterFile,
   region: string | undefined,
   log: Log,
 ): Promise<ClusterRecord> {

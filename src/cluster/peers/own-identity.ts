@@ -12,7 +12,7 @@ import type { ProcessIdentity } from '../../worker/channel/messages.ts';
  * @param port the port that the process listens on
  */
 export function newProcessIdentity(
-  { role, host, advertise, tls, region, failureTimeoutMs }: Settings,
+  { role, host, advertise, tls, region, failureTimeoutMs, allowRollback }: Settings,
   port: number,
 ): ProcessIdentity {
   return {
@@ -24,6 +24,7 @@ export function newProcessIdentity(
     ...(COMMIT !== undefined && { commit: COMMIT }),
     ...(region !== undefined && { region }),
     ...(failureTimeoutMs !== LIMITS.failureTimeoutMsDefault && { failureTimeoutMs }),
+    ...(allowRollback && { allowsRollback: true }),
   };
 }
 

@@ -4,9 +4,6 @@
  * An op waits while its slot has no owner, and while older ops for the slot are being returned by a
  * previous owner. The older ops go first, or else one client's requests could be reordered. An op also
  * waits until its TTL has been recorded in the shards.
- *
- * An op that an older live process could not read is rejected. That process would close the link if the
- * op were forwarded to it.
  */
 import type { Collector } from '../../worker/channel/pool/collector.ts';
 import type { Clock, Timer } from '../../platform/clock.ts';
@@ -161,10 +158,6 @@ export class ClientRouter {
   private send(op: Op): boolean {
     const { slot } = op;
     const { ownership } = this;
-    if (op.claimFormat > 1 && !ownership.map.allReadClaimFormat(op.claimFormat)) {
-      this.reject(op, 'mixed_versions');
-      return true;
-    }
     if (!ownership.isSettled(slot)) return false;
     const worker = ownership.workerOf(slot);
     if (worker !== NOBODY) {

@@ -148,12 +148,6 @@ export class OwnerMap {
     }
   }
 
-  /** Whether the process of every live term, in any shard, reads this format of claims. */
-  allReadClaimFormat(format: number): boolean {
-    for (const { info } of this.byId.values()) if ((info?.claimFormat ?? format) < format) return false;
-    return true;
-  }
-
   /** Whether the process of every live term, in any shard, knows wide sessions. */
   allKnowWideSessions(): boolean {
     for (const { info } of this.byId.values()) if (info?.lacksWideSessions) return false;

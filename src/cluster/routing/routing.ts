@@ -9,7 +9,7 @@
  * - A cached read is first offered to the cache, if there is one.
  * - An op with a longer TTL than the shards have recorded waits until they have recorded it
  *   (cluster/routing/ttl-gate.ts).
- * - An op with permits, or a downgrade, is rejected while an older process lives (`mixed_versions`).
+ * - An op that the previous release lacks is rejected until the upgrade is final (`mixed_versions`).
  * - A forward is rejected if its sender maps the name to another slot than this process does.
  *
  * The work is divided between three parts, which this file connects:
@@ -47,6 +47,7 @@ import { PlaceLocator, SlotLocator } from './slot-locator.ts';
 import { SlotOwnership } from './slot-ownership.ts';
 import { UnownedSlots } from './unowned-slots.ts';
 import { WantedSlots } from './wanted-slots.ts';
+import type { UpgradeGate } from '../../platform/upgrade-gate.ts';
 
 export interface RoutingSettings {
   readonly slots: number;
@@ -58,6 +59,7 @@ export interface RoutingSettings {
   readonly requestTimeoutMs: number;
   /** This process's id. */
   readonly process: string;
+  readonly upgrade: UpgradeGate;
   readonly clock: Clock;
   readonly log?: Log<'info' | 'error'>;
 }
@@ -72,6 +74,7 @@ export class Routing {
   readonly locator: SlotLocator;
   /** Undefined if the cluster has no places. */
   readonly places: Places | undefined;
+  readonly upgrade: UpgradeGate;
   /** Slots that have had no owner for longer than a failover takes. */
   readonly unowned: UnownedSlots;
   /** Counts an error that the main thread returns for an op. Workers count only their own responses. */
@@ -105,6 +108,7 @@ export class Routing {
     this.collector = collector;
     this.slots = slots;
     this.places = places;
+    this.upgrade = settings.upgrade;
     this.locator =
       places === undefined
         ? new SlotLocator(slots, settings.hashKey)
@@ -399,7 +403,8 @@ export class Routing {
   private dispatch(op: Op): void {
     const { slot } = op;
     const worker = this.readyWorker[slot];
-    if (worker !== NOBODY && !this.ttlGate.isTooLong(op) && op.claimFormat === 1) {
+    if (op.needsFinalUpgrade && !this.upgrade.isFinal) this.reject(op, 'mixed_versions');
+    else if (worker !== NOBODY && !this.ttlGate.isTooLong(op)) {
       if (op.isCachedRead) {
         if (this.readCache.takeOwn(op)) return;
         this.readChecker?.watch(op);

@@ -59,6 +59,8 @@ export interface Settings extends FoundTraces {
   /** Whether the process asks clients to move while it has more than its share of them. */
   readonly balanceConnections: 'on' | 'off';
   readonly directRouting: boolean;
+  /** Whether this process keeps the upgrade from becoming final. */
+  readonly allowRollback: boolean;
   /** The id of the cluster that the shards must have. With it, the process never creates a cluster. */
   readonly clusterId: string | undefined;
   /** Where this process runs, if the shards file has places. */
@@ -300,6 +302,13 @@ const TABLE: readonly Setting[] = [
     '[on|off]',
     z.preprocess(asOnOrOff, oneOf(['on', 'off'], 'on or off')),
     "give clients the cluster's hash key, so that they can send requests to the owners",
+    'off',
+  ),
+  setting(
+    'allow-rollback',
+    '[on|off]',
+    z.preprocess(asOnOrOff, oneOf(['on', 'off'], 'on or off')),
+    'keep the upgrade from becoming final, so that the previous release can still start',
     'off',
   ),
   setting(
@@ -582,6 +591,7 @@ export function readSettings(
     memoryLimitBytes: value<number | undefined>('memory-limit', undefined),
     balanceConnections: value<Settings['balanceConnections']>('balance-connections', 'on'),
     directRouting: value<string>('direct-routing', 'off') === 'on',
+    allowRollback: value<string>('allow-rollback', 'off') === 'on',
     clusterId: value<string | undefined>('cluster-id', undefined),
     region: value<string | undefined>('region', undefined),
     data: value('data', resolve(DATA)),

@@ -60,8 +60,8 @@ const DETAILS: Readonly<Record<ErrorCode, string>> = {
   wrong_cluster:
     'The header Holdfast-Cluster names another cluster than that of this response. Nothing was done; use another address.',
   mixed_versions:
-    'The request uses a feature, such as permits or a downgrade, that an older process in GET /v1/cluster ' +
-    'does not support. Nothing was changed; finish the upgrade first.',
+    'The request uses a feature of this release, but the upgrade is not final: an older process runs, or one with ' +
+    '--allow-rollback. Nothing was changed; "upgrade" in GET /v1/cluster names the cause.',
   internal: 'Unexpected error in Holdfast. The log has the details under this request id.',
   not_owner: 'Another process owns the slot of this lock.',
 };

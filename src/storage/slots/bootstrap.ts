@@ -16,6 +16,7 @@
 import type { ShardsFile } from '../../platform/config/shards.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { ShardError, type Change, type Compare, type ShardStore } from '../store.ts';
+import { CLUSTER_FORMAT } from './formats.ts';
 import { EMPTY } from './halt.ts';
 import {
   CLUSTER_KEY,
@@ -35,13 +36,10 @@ import { decodePlan, hasShard } from './shards-plan.ts';
 import { recordBootstrap } from './longest-ttl.ts';
 import { within } from '../../platform/clock.ts';
 
-/**
- * In format 1, slots stay in their initial shard. In format 2, they may move to other shards. Versions
- * without moves would look for them in the old shard, so they don't start on format 2. In format 3, the
- * cluster has places (place-bootstrap.ts), and older versions would look for every lock in the first
- * place.
- */
-const FORMAT_MAX = 3;
+export interface ClusterFile extends ShardsFile {
+  /** A new cluster gets a format on which the previous release can start. */
+  readonly allowsRollback?: boolean;
+}
 
 /** The shards contradict each other or the settings of this process. The process must not start. */
 export class ClusterMismatch extends Error {
@@ -65,6 +63,8 @@ export interface Part {
   readonly slots: number;
   /** The shards over which the slots are spread at bootstrap. */
   readonly birth: ClusterRecord['birth'];
+  /** Whether the upgrade is final in the records of a new part. */
+  readonly isFinal: boolean;
   /** The fields that the cluster records of this place share with those of other places. */
   readonly shared?: Pick<ClusterRecord, 'format' | 'place' | 'places'> & Partial<ClusterRecord>;
   /** The part is known to have been bootstrapped. If all its shards are empty, they have lost their data. */
@@ -92,10 +92,11 @@ interface Found {
  */
 export async function openCluster(
   stores: readonly ShardStore[],
-  { slots, shards }: ShardsFile,
+  { slots, shards, allowsRollback = false }: ClusterFile,
   randomHex: (bytes: number) => string,
 ): Promise<ClusterRecord> {
-  return openPart(stores, { slots, birth: shards.map(({ name, weight }) => ({ name, weight })) }, randomHex);
+  const birth = shards.map(({ name, weight }) => ({ name, weight }));
+  return openPart(stores, { slots, birth, isFinal: !allowsRollback }, randomHex);
 }
 
 /** Like `openCluster`, for one part, such as the shards of one place. */
@@ -233,9 +234,9 @@ export async function asUnreachable<T>(store: ShardStore, work: Promise<T>): Pro
 }
 
 function checkSame(a: ClusterRecord, b: ClusterRecord): void {
-  if (b.format > FORMAT_MAX)
+  if (b.format > CLUSTER_FORMAT)
     throw new ClusterMismatch(
-      `shard ${b.shard} has format ${b.format}, but this version supports only up to ${FORMAT_MAX}`,
+      `shard ${b.shard} has format ${b.format}, but this version supports only up to ${CLUSTER_FORMAT}`,
     );
   if (a.id !== b.id) {
     throw new ClusterMismatch(
@@ -254,7 +255,7 @@ function checkSame(a: ClusterRecord, b: ClusterRecord): void {
 /** Writes the first cluster record, or reads it if another process was first. */
 async function createCluster(
   stores: readonly ShardStore[],
-  { slots, birth, shared }: Part,
+  { slots, birth, shared, isFinal }: Part,
   randomHex: (bytes: number) => string,
 ): Promise<ClusterRecord> {
   const first = [...stores].sort((a, b) => (a.name < b.name ? -1 : 1))[0];
@@ -269,6 +270,7 @@ async function createCluster(
     birth,
     born: false,
     ...shared,
+    ...(isFinal && { format: CLUSTER_FORMAT, final: true }),
   };
   return asUnreachable(first, create(first, record));
 }
@@ -292,7 +294,7 @@ async function wasMember(
   found: readonly Found[],
 ): Promise<boolean> {
   const copies = await Promise.all(found.map(({ store }) => asUnreachable(store, store.get(PLAN_KEY))));
-  const plans = copies.flatMap((copy) => (copy === undefined ? [] : [decodePlan(copy.value)]));
+  const plans = copies.flatMap((copy) => (copy && decodePlan(copy.value)) ?? []);
   const [plan] = plans.sort((a, b) => b.version - a.version);
   if (plan !== undefined) return hasShard(plan, name) || placeMembers(cluster, plan).includes(name);
   return cluster.birth.some((shard) => shard.name === name);

@@ -39,7 +39,13 @@ export interface Formats {
   readonly placement?: number;
   /** Wide sessions. If missing or 0, the process renews them slot by slot, and notices only losses in active slots. */
   readonly sessions?: number;
+  /** The cluster record. Missing in the previous release. */
+  readonly cluster?: number;
 }
+
+export const PREVIOUS_RELEASE = '0.11.0';
+/** The `format` of a cluster record on which the previous release does not start. */
+export const CLUSTER_FORMAT = 4;
 
 /** The formats that this version reads. */
 export const READABLE_FORMATS: Required<Formats> = {
@@ -54,6 +60,7 @@ export const READABLE_FORMATS: Required<Formats> = {
   groups: 1,
   placement: 1,
   sessions: 1,
+  cluster: CLUSTER_FORMAT,
 };
 
 /** The formats that a gateway of version 0.5.0 reads. Its record doesn't list them. */
@@ -85,7 +92,9 @@ const DEFAULT_FORMATS: Formats = {
 };
 
 /** Returns the newest formats that this version and the processes of all `living` terms can read. */
-export function writableFormats(living: Iterable<{ readonly formats?: Formats }>): Required<Formats> {
+export function writableFormats(
+  living: Iterable<{ readonly formats?: Formats }>,
+): Required<Omit<Formats, 'cluster'>> {
   let { journal, checkpoint, records, moves, forwards, lost, ttls, claims, groups, placement, sessions } =
     READABLE_FORMATS;
   for (const { formats = DEFAULT_FORMATS } of living) {

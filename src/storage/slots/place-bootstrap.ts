@@ -18,6 +18,7 @@ import { ShardError, type ShardStore } from '../store.ts';
 import {
   asUnreachable,
   changeRecord,
+  type ClusterFile,
   ClusterMismatch,
   ClusterUnreachable,
   openPart,
@@ -26,7 +27,7 @@ import {
 import { preparePlace } from './place-floor.ts';
 import type { ClusterRecord, PlaceRecord } from './records.ts';
 
-export type PlacedFile = ShardsFile & { readonly places: readonly PlaceSettings[] };
+export type PlacedFile = ClusterFile & { readonly places: readonly PlaceSettings[] };
 
 /** Returns the records that the places get at bootstrap. */
 export function plannedPlaces({ places, shards }: PlacedFile): PlaceRecord[] {
@@ -107,6 +108,7 @@ async function openFirst(
     const part = {
       slots,
       birth,
+      isFinal: !file.allowsRollback,
       shared: { ...shared, ...known },
       wasBootstrapped: later !== undefined,
     };
@@ -136,12 +138,12 @@ async function openOther(
 ): Promise<void> {
   const { slots, birth, born } = places.find((place) => place.name === name)!;
   const { id, hashKey, secret, alwaysPlaced } = cluster;
-  const shared = { format: 3, id, hashKey, secret, place: name, places, alwaysPlaced } as const;
+  const shared = { format: cluster.format, id, hashKey, secret, place: name, places, alwaysPlaced } as const;
   const prepare = () => preparePlace(stores, firstStores, cluster, clock.wallMs(), randomHex(8));
   try {
     const record = await openPart(
       stores,
-      { slots, birth, shared, wasBootstrapped: born, prepare },
+      { slots, birth, shared, isFinal: cluster.final === true, wasBootstrapped: born, prepare },
       randomHex,
     );
     if (record.id !== id)

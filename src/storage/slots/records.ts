@@ -250,14 +250,18 @@ export interface TermRecord {
   readonly roundTripMs?: number;
   /** The process's failure timeout, unless it is the default. */
   readonly failureTimeoutMs?: number;
+  /** The process keeps the upgrade from becoming final. */
+  readonly allowsRollback?: true;
   /** These two fields have a fixed width and come last, because the commit path overwrites them in place. */
   readonly state: TermState;
   readonly seq: number;
 }
 
 export interface ClusterRecord {
-  /** From 2 on, slots may move between shards. 3 means that the cluster has places. */
-  readonly format: 1 | 2 | 3;
+  /** A release starts only on formats that it knows. 2 added moves of slots, 3 places, and 4 is that of upgrade.ts. */
+  readonly format: 1 | 2 | 3 | 4;
+  /** The upgrade is final, so formats that the previous release lacks may be written. */
+  readonly final?: true | undefined;
   readonly id: string;
   readonly slots: number;
   readonly hash: 'halfsiphash-1-3';
@@ -281,7 +285,7 @@ export interface ClusterRecord {
    */
   readonly places?: readonly PlaceRecord[] | undefined;
   /** Set only while places are being added to a cluster that had none: the format to return to on failure. */
-  readonly adding?: 1 | 2 | undefined;
+  readonly adding?: ClusterRecord['format'] | undefined;
   /** The cluster has had places from the start, so no name has ever changed its place. */
   readonly alwaysPlaced?: true | undefined;
 }

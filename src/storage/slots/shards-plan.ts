@@ -81,18 +81,36 @@ export function encodePlan(plan: ShardsPlan): Uint8Array {
   return Buffer.from(JSON.stringify(plan));
 }
 
-export function decodePlan(value: Uint8Array): ShardsPlan {
-  return JSON.parse(Buffer.from(value).toString('utf8')) as ShardsPlan;
+/** Precedes the plan in a shard that an upgrade has closed. It is no JSON, so the previous release fails on it. */
+const BAR = 'upgraded\n';
+
+/** Returns undefined if the key holds only the bar. */
+export function decodePlan(value: Uint8Array): ShardsPlan | undefined {
+  const text = Buffer.from(value).toString('utf8');
+  const json = isBarred(value) ? text.slice(BAR.length) : text;
+  return json === '' ? undefined : (JSON.parse(json) as ShardsPlan);
+}
+
+/** @param value the encoded plan, if there is one */
+export function barredPlan(value: Uint8Array = new Uint8Array(0)): Uint8Array {
+  return isBarred(value) ? value : Buffer.concat([Buffer.from(BAR), value]);
+}
+
+function isBarred(value: Uint8Array): boolean {
+  return Buffer.from(BAR).equals(value.subarray(0, BAR.length));
 }
 
 /** Replaces the shard's copy if it is older than `plan`. Returns whether it did. */
 export async function storePlan(store: ShardStore, plan: ShardsPlan): Promise<boolean> {
   for (;;) {
     const [copy] = await getMany(store, [PLAN_KEY]);
-    if (copy !== undefined && decodePlan(copy.value).version >= plan.version) return false;
+    const stored = copy && decodePlan(copy.value);
+    if (stored !== undefined && stored.version >= plan.version) return false;
+    const value =
+      copy !== undefined && isBarred(copy.value) ? barredPlan(encodePlan(plan)) : encodePlan(plan);
     const { succeeded } = await store.txn({
       compares: [{ key: PLAN_KEY, modRevision: copy?.modRevision ?? 0 }],
-      changes: [{ put: PLAN_KEY, value: encodePlan(plan) }],
+      changes: [{ put: PLAN_KEY, value }],
     });
     if (succeeded) return true;
   }

@@ -44,6 +44,8 @@ export interface WorkerStart extends WorkerSettings {
   readonly memoryLimitBytes?: number;
   readonly channel: WorkerChannel;
   readonly keeperPort: MessagePort;
+  /** The memory of the process's `UpgradeGate`. */
+  readonly upgrade: SharedArrayBuffer;
   /** Laid out by platform/metrics/counters.ts. Only this worker writes to it. */
   readonly counters: SharedArrayBuffer;
   /**
@@ -67,6 +69,8 @@ export interface ProcessIdentity {
   readonly region?: string;
   /** The process's failure timeout, unless it is the default. */
   readonly failureTimeoutMs?: number;
+  /** The process keeps the upgrade from becoming final. */
+  readonly allowsRollback?: true;
 }
 
 /** What the two ends of a worker's channel share (channel.ts). `port` is transferred. */
@@ -166,8 +170,6 @@ export interface TermInfo
   readonly supportsMoves?: boolean;
   /** Whether the process accepts client addresses in forwards, for its audit trail. */
   readonly acceptsAddresses?: boolean;
-  /** The newest format of claims that the process reads, if this version has a newer one. */
-  readonly claimFormat?: number;
   /** Set if its process treats every session as narrow. */
   readonly lacksWideSessions?: boolean;
 }

@@ -244,8 +244,8 @@ export class ShardWorker {
   }
 
   private keyWritten(key: string, value: Uint8Array): void {
-    if (key === PLAN_KEY) {
-      const plan = decodePlan(value);
+    const plan = key === PLAN_KEY ? decodePlan(value) : undefined;
+    if (plan !== undefined) {
       this.planRepair.sawCopy(plan);
       this.ownership.planner.sawPlan(plan);
     } else if (this.termLoop.isStopped) return;

@@ -12,6 +12,7 @@ import { LIMITS } from '../../platform/limits.ts';
 import { newTermId } from '../../storage/slots/placement/successors.ts';
 import { checkNotConverted } from '../../storage/slots/processes/layout.ts';
 import { decodeClusterRecord, type TermRecord, type TermState } from '../../storage/slots/records.ts';
+import { advanceShard } from '../../storage/slots/upgrade.ts';
 import type { ShardTtls } from '../maintenance/shard-ttls.ts';
 import type { OwnershipLoop } from '../ownership/ownership-loop.ts';
 import { ContractViolation } from '../shard/contract.ts';
@@ -52,7 +53,7 @@ interface Shard extends ShardWith<
   sawTerms(living: SeenTerms['living'], term: Term): void;
 }
 
-interface Host extends WorkerWith<'clock' | 'process' | 'worker' | 'broadcast'> {
+interface Host extends WorkerWith<'clock' | 'process' | 'worker' | 'broadcast' | 'upgrade'> {
   readonly dependencies: WorkerWith<'keeper' | 'randomHex' | 'mainHeartbeat'>;
   readonly suspects: ReadonlyMap<string, unknown>;
 }
@@ -158,7 +159,13 @@ export class TermLoop {
     const { store, olderCopy, ownership, observer } = this.shard;
     const { process, worker, clock, dependencies } = this.host;
     const cluster = await olderCopy.checkBeforeTerm();
-    checkNotConverted(process.region, decodeClusterRecord(cluster.value));
+    const record = decodeClusterRecord(cluster.value);
+    checkNotConverted(process.region, record);
+    // The shard is embedded, or was added or restored. It must be marked before it gets any new format.
+    if (this.host.upgrade.isFinal && !record.final) {
+      await advanceShard(store, 'final');
+      return this.begin();
+    }
     await ownership.planner.readWeights();
     // Clean up before each attempt, so that abandoned terms don't pile up while the disk is slow.
     if (!store.engine.isShared) await this.endAbandoned((await readTerms(store)).living);

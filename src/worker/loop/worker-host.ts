@@ -20,6 +20,7 @@ import { SlotRegistry, type RegisteredShard } from '../ops/slots/slot-registry.t
 import { BackgroundBudget } from '../shard/background-budget.ts';
 import type { WorkerDependencies } from '../shard/dependencies.ts';
 import { MemorySpace } from '../shard/memory-space.ts';
+import type { UpgradeGate } from '../../platform/upgrade-gate.ts';
 
 export class WorkerHost<Shard extends RegisteredShard & TtlShard> {
   readonly dependencies: WorkerDependencies;
@@ -28,6 +29,7 @@ export class WorkerHost<Shard extends RegisteredShard & TtlShard> {
   readonly emit: Emit;
   readonly broadcast: WorkerDependencies['broadcast'];
   readonly process: ProcessIdentity;
+  readonly upgrade: UpgradeGate;
   readonly clock: Clock;
   readonly counters: WorkerCounters;
   readonly requestTimeoutMs: number;
@@ -67,6 +69,7 @@ export class WorkerHost<Shard extends RegisteredShard & TtlShard> {
     this.emit = dependencies.emit;
     this.broadcast = dependencies.broadcast;
     this.process = dependencies.process;
+    this.upgrade = dependencies.upgrade;
     this.clock = dependencies.clock;
     this.counters = dependencies.counters;
     this.requestTimeoutMs = dependencies.requestTimeoutMs;

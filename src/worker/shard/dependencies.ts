@@ -7,6 +7,7 @@ import type { LeaseKeeper, ShardStore } from '../../storage/store.ts';
 import type { WorkerSettings, Emit } from '../channel/messages.ts';
 import type { ShardPositions } from './shard-positions.ts';
 import type { SiblingMessage } from './sibling-messages.ts';
+import type { UpgradeGate } from '../../platform/upgrade-gate.ts';
 
 /** Each part names the members that it uses: `WorkerWith<'clock' | 'emit'>`. */
 export type WorkerWith<Member extends keyof WorkerDependencies> = Pick<WorkerDependencies, Member>;
@@ -17,6 +18,7 @@ export interface WorkerDependencies extends WorkerSettings {
   readonly positions?: ShardPositions;
   /** By shard; undefined: there are no places. */
   readonly places?: ReadonlyMap<string, PlaceRegions> | undefined;
+  readonly upgrade: UpgradeGate;
   readonly clock: Clock;
   readonly keeper: LeaseKeeper;
   readonly counters: WorkerCounters;

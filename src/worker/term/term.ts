@@ -182,6 +182,7 @@ export class Term {
       ...(process.region !== undefined && { region: process.region }),
       ...(roundTripMs > 0 && { roundTripMs }),
       ...(process.failureTimeoutMs !== undefined && { failureTimeoutMs: process.failureTimeoutMs }),
+      ...(process.allowsRollback && { allowsRollback: true }),
       state,
       seq: 0,
     };

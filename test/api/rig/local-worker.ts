@@ -12,6 +12,7 @@ import {
 } from '../../../src/worker/channel/messages.ts';
 import { BatchBytes, recordBytes, writeRecord } from '../../../src/worker/channel/op-record.ts';
 import { WorkerLoop } from '../../../src/worker/loop/loop.ts';
+import { UpgradeGate } from '../../../src/platform/upgrade-gate.ts';
 
 export interface LocalWorkerSettings {
   readonly stores: readonly ShardStore[];
@@ -37,6 +38,7 @@ export class LocalWorker {
     this.serving = new Promise((resolve) => (onServing = resolve));
     this.unowned = settings.slots;
     this.loop = new WorkerLoop({
+      upgrade: UpgradeGate.opened(),
       ...settings,
       worker: 0,
       workers: 1,

@@ -15,6 +15,7 @@ import { newListener } from './listener.ts';
 import { GatedWorker } from './gated-worker.ts';
 import { turnClock as clock } from './turn-clock.ts';
 import type { ShardFollower, SlotOwner } from '../../../src/worker/channel/ports.ts';
+import { UpgradeGate } from '../../../src/platform/upgrade-gate.ts';
 
 /** Few, because each rig's worker loads them all. */
 export const CLUSTER_ID = '5f0c2a9e41d7b386';
@@ -113,6 +114,7 @@ export async function startRig(options: RigOptions = {}): Promise<Rig> {
   const heard = { reached: [], workersHear: [] };
   const pool = portOf(worker, workers, heard, options.handOverSlots);
   const core = new FrontCore({
+    upgrade: UpgradeGate.opened(),
     identity: { id, address: '127.0.0.1:1', version: '9.9.9' },
     layout: { slots: SLOTS, hashKey: { k0: 1, k1: 2 } },
     shards: { settings: SHARDS, names: SHARDS.map(({ name }) => name) },

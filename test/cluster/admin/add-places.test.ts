@@ -54,7 +54,6 @@ it('adds places only when no process serves the cluster and no held lock has a n
   const { slots, birth: firstShards } = born;
   expect(record()).toEqual({
     ...born,
-    format: 3,
     place: 'home',
     places: [{ name: 'home', slots, birth: firstShards, born: true }],
   });

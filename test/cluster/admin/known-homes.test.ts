@@ -9,6 +9,7 @@ import { ShardOperator } from '../../../src/cluster/admin/shard-operator.ts';
 import { Routing } from '../../../src/cluster/routing/routing.ts';
 import { Buffers } from '../../../src/worker/channel/buffers.ts';
 import { temporaryFolder } from '../../../harness/servers/holdfast.ts';
+import { UpgradeGate } from '../../../src/platform/upgrade-gate.ts';
 
 const SLOTS = 64;
 
@@ -23,6 +24,7 @@ it('includes slots that get their owners while the plan is being made', async ()
   }));
   const workers = { send: () => undefined, connectionClosed: () => undefined };
   const routing = new Routing(new Collector(1, workers, new Buffers()), {
+    upgrade: UpgradeGate.opened(),
     slots: SLOTS,
     hashKey: { k0: 1, k1: 2 },
     shards: names,

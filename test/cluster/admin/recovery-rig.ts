@@ -17,6 +17,7 @@ import { Domain, Scheduler } from '../../sim/world/scheduler.ts';
 import { SimClock } from '../../sim/world/sim-clock.ts';
 import { acquire, REQUEST_TIMEOUT_MS } from '../../worker/rig.ts';
 import { opOfWords } from '../../worker/words.ts';
+import { UpgradeGate } from '../../../src/platform/upgrade-gate.ts';
 
 export const SLOTS = 12;
 export const TTL_MS = 3_000;
@@ -63,6 +64,7 @@ export class RecoveryRig {
       write: async (position: ShardPosition) => void this.positions.set(position.id, position),
     };
     const worker = new WorkerLoop({
+      upgrade: UpgradeGate.opened(),
       worker: 0,
       workers: 1,
       process: { id: domain.name, address: 'process:1', version: 'test' },

@@ -18,6 +18,7 @@ import type { WorkerMessage, TermInfo } from '../../../src/worker/channel/messag
 import { BatchBytes, readRecord, recordBytes, writeRecord } from '../../../src/worker/channel/op-record.ts';
 import { Kind, Op, OpFlag } from '../../../src/platform/op.ts';
 import { hashBytes, slotOf } from '../../../src/storage/slots/hash.ts';
+import { UpgradeGate } from '../../../src/platform/upgrade-gate.ts';
 
 export const SLOTS = 4;
 export const TIMEOUT_MS = 1_000;
@@ -238,6 +239,7 @@ export class ModelProcess implements WorkerGate, Forwarder, Rejecter {
     this.name = `p${number}`;
     this.workers = Array.from({ length: WORKERS }, (_, worker) => new ModelWorker(this, worker));
     this.routing = new Routing(new Collector(WORKERS, this, new Buffers()), {
+      upgrade: UpgradeGate.opened(),
       slots: SLOTS,
       hashKey: HASH_KEY,
       shards: [SHARD],

@@ -6,6 +6,7 @@ import { NO_TERM, type TermInfo } from '../../../src/worker/channel/messages.ts'
 import { BatchBytes, readRecord, writeRecord } from '../../../src/worker/channel/op-record.ts';
 import { Kind, Op } from '../../../src/platform/op.ts';
 import { SteppedClock } from '../../api/rig/stepped-clock.ts';
+import { UpgradeGate } from '../../../src/platform/upgrade-gate.ts';
 
 export const SLOTS = 4_096;
 export const TIMEOUT_MS = 1_000;
@@ -65,6 +66,7 @@ export class Rig {
       },
     };
     this.routing = new Routing(new Collector(3, gate, new Buffers()), {
+      upgrade: UpgradeGate.opened(),
       slots: SLOTS,
       hashKey: { k0: 7, k1: 8 },
       shards: ['s0', 's1'],

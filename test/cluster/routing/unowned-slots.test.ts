@@ -12,6 +12,7 @@ import { LIMITS } from '../../../src/platform/limits.ts';
 import { Routing } from '../../../src/cluster/routing/routing.ts';
 import { Buffers } from '../../../src/worker/channel/buffers.ts';
 import { StallDetector } from '../../../src/platform/stall-detector.ts';
+import { UpgradeGate } from '../../../src/platform/upgrade-gate.ts';
 
 const NAMES = ['s0', 's1'];
 const OVERDUE_MS = LIMITS.unownedAfterMs + 2 * LIMITS.unownedCheckMs;
@@ -23,6 +24,7 @@ function start() {
   const workers = { send: () => undefined, connectionClosed: () => undefined };
   const settings = { slots: 8, hashKey: { k0: 1, k1: 2 }, shards: NAMES, requestTimeoutMs: 1_000 };
   const routing = new Routing(new Collector(1, workers, new Buffers()), {
+    upgrade: UpgradeGate.opened(),
     ...settings,
     process: 'me',
     clock,

@@ -1,9 +1,8 @@
-/** Checks that a store gets no permits, downgrades or moves while one of its terms can't read them. */
+/** Checks that a store gets no moves while one of its terms can't read them. */
 import { Buffer } from 'node:buffer';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { decodeTermRecord } from '../../../src/storage/slots/records.ts';
 import type { Violation } from './history.ts';
-import { readJournalEntry } from '../../lock/journal/documented-reader.ts';
 import type { AuditedStore } from './store-audit.ts';
 
 /** The time until all workers know of a new term, if the store responds and no thread is paused. */
@@ -28,10 +27,5 @@ export function checkFormats({ name, log }: AuditedStore): Violation[] {
 }
 
 function isNewFormat(key: string, value: Uint8Array): boolean {
-  const [, kind, , seq] = key.split('/');
-  if (kind === 'slot-moved') return Buffer.from(value).includes('"pending":true');
-  if (kind !== 'journal' || Number(seq) === 0) return false;
-  return readJournalEntry(value).some(
-    (effect) => effect.kind === 'downgraded' || ('permits' in effect && effect.permits > 1),
-  );
+  return key.split('/')[1] === 'slot-moved' && Buffer.from(value).includes('"pending":true');
 }

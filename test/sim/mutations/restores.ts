@@ -51,14 +51,6 @@ export const RESTORE_MUTATIONS: readonly Mutation[] = [
     seeds: 30,
   },
   {
-    name: 'permits are granted beside an older version',
-    file: 'src/storage/slots/formats.ts',
-    find: 'Math.min(claims, formats.claims ?? 1)',
-    replace: 'claims',
-    profile: 'upgrades',
-    seeds: 30,
-  },
-  {
     name: 'slots move beside an older version',
     file: 'src/worker/ownership/handover/shard-moves.ts',
     find: 'writableFormats(terms).moves === 0',

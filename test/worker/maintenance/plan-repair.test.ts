@@ -30,6 +30,6 @@ it.each([
   put(0, decided);
   await rig.run(LIMITS.planRepairAfterMs + 1_000);
   const copy = rig.stores[1].get(PLAN_KEY);
-  expect(copy && decodePlan(copy.value).version).toBe(version);
+  expect(copy && decodePlan(copy.value)?.version).toBe(version);
   rig.check();
 });

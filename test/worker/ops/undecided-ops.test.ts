@@ -3,10 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { Buffers } from '../../../src/worker/channel/buffers.ts';
 import { UndecidedOps } from '../../../src/worker/ops/undecided-ops.ts';
 import { BatchBytes, recordBytes, writeRecord } from '../../../src/worker/channel/op-record.ts';
-import { LIMITS } from '../../../src/platform/limits.ts';
 import { Kind, Op } from '../../../src/platform/op.ts';
-import { READABLE_FORMATS } from '../../../src/storage/slots/formats.ts';
-import { encodeTermRecord, termKey } from '../../../src/storage/slots/records.ts';
 import {
   acquire,
   WorkerRig,
@@ -15,7 +12,6 @@ import {
   setLimits,
   type SlotOp,
   SLOTS,
-  SOON_MS,
 } from '../rig.ts';
 
 function opOf(id: number, receivedAt = id, kind: number = Kind.get): Op {
@@ -200,21 +196,5 @@ it('an acquire that is older than the request timeout takes no lock', async () =
   ];
   expect(await rig.until(() => ids.every((id) => worker.responses.has(id)), 5_000)).toBe(true);
   expect(ids.map((id) => worker.responses.get(id)!.status)).toEqual([503, 201]);
-  rig.check();
-});
-
-it('a worker rejects a newer claim format if an older process has joined since the front checked it', async () => {
-  const { rig, workers } = await WorkerRig.resolved('a', 'b');
-  const [a, b] = workers;
-  const [slot] = a.served;
-  const older = { ...rig.terms().get(b.term)!, formats: { ...READABLE_FORMATS, claims: 1 } };
-  b.kill();
-  rig.store.txn(
-    { compares: [], changes: [{ put: termKey(b.term), value: encodeTermRecord(older) }] },
-    'test',
-  );
-  await rig.run(LIMITS.termPollAloneMs + SOON_MS);
-  const op = acquire(slot, 'uuid:first', { mode: 'semaphore', limit: 3, permits: 2 });
-  expect(await a.ask(op)).toMatchObject({ code: 'mixed_versions' });
   rig.check();
 });

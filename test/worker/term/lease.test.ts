@@ -12,6 +12,7 @@ import { Random } from '../../../harness/random.ts';
 import { Domain, Scheduler } from '../../sim/world/scheduler.ts';
 import { SimClock } from '../../sim/world/sim-clock.ts';
 import { WorkerRig, SLOTS as SLOTS_OF_RIG, SOON_MS } from '../rig.ts';
+import { UpgradeGate } from '../../../src/platform/upgrade-gate.ts';
 
 const SLOTS = 4_096;
 
@@ -44,6 +45,7 @@ it('a lease is no longer renewed once a commit has shown that its term is over',
   const dropped: string[] = [];
   const messages: WorkerMessage[] = [];
   const worker = new WorkerLoop({
+    upgrade: UpgradeGate.opened(),
     worker: 0,
     workers: 1,
     process: { id: 'p', address: '', version: 'test' },

@@ -13,7 +13,10 @@ import { decodeTermRecord, TERM_PREFIX, type TermRecord } from '../records.ts';
 /** Followed by the id of the process. No watch covers these keys, so a gateway's start wakes nobody. */
 export const GATEWAY_PREFIX = 'holdfast/gateway/';
 
-export interface ProcessName extends Pick<TermRecord, 'address' | 'version' | 'commit' | 'region'> {
+export interface ProcessName extends Pick<
+  TermRecord,
+  'address' | 'version' | 'commit' | 'region' | 'allowsRollback'
+> {
   readonly id: string;
 }
 
@@ -27,11 +30,11 @@ export interface RunningProcess
 }
 
 export function encodeGateway(
-  { id, address, version, commit, region }: ProcessName,
+  { id, address, version, commit, region, allowsRollback }: ProcessName,
   plan: number,
 ): Uint8Array {
   return Buffer.from(
-    JSON.stringify({ id, address, version, commit, region, formats: READABLE_FORMATS, plan }),
+    JSON.stringify({ id, address, version, commit, region, allowsRollback, formats: READABLE_FORMATS, plan }),
   );
 }
 

@@ -2,7 +2,7 @@
  * Reports to the front of this process which term owns each slot of a shard. It sends only changes. One
  * worker per process does this.
  */
-import { READABLE_FORMATS, writableFormats } from '../../../storage/slots/formats.ts';
+import { writableFormats } from '../../../storage/slots/formats.ts';
 import { type TermRecord, PLAN_KEY } from '../../../storage/slots/records.ts';
 import { decodePlan } from '../../../storage/slots/shards-plan.ts';
 import { type WorkerMessage, NO_TERM, type TermInfo } from '../../channel/messages.ts';
@@ -28,11 +28,10 @@ export class OwnerMapPublisher {
     const terms: TermInfo[] = [];
     for (const [id, record] of living) {
       const { process, address, tls, version, commit, region, failureTimeoutMs, lane, state } = record;
-      const { moves, forwards, claims, sessions } = writableFormats([record]);
+      const { moves, forwards, sessions } = writableFormats([record]);
       const knows = {
         supportsMoves: moves > 0,
         acceptsAddresses: forwards > 0,
-        ...(claims < READABLE_FORMATS.claims && { claimFormat: claims }),
         ...(sessions === 0 && { lacksWideSessions: true }),
       };
       const own = {
@@ -54,7 +53,8 @@ export class OwnerMapPublisher {
 
   /** Ignores every key but the standby records, and the plan that an operator has applied. */
   keyWritten(key: string, value: Uint8Array): void {
-    if (key === PLAN_KEY) return this.emit({ kind: 'plan', plan: decodePlan(value) });
+    const plan = key === PLAN_KEY ? decodePlan(value) : undefined;
+    if (plan !== undefined) return this.emit({ kind: 'plan', plan });
     if (this.standbys.keyWritten(key, value) && this.living !== undefined) this.publishTerms(this.living);
   }
 

@@ -54,6 +54,7 @@ async function start(count: number): Promise<WorkerPool> {
       cacheConnection: 0,
       counters: shared,
       progress: shared,
+      upgrade: shared,
     };
     await started.start(worker, setup, (from, message) => heard.push({ worker: from, message }));
   }

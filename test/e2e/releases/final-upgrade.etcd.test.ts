@@ -1,0 +1,92 @@
+/** The upgrade gate, beside the real previous release. */
+import { afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { until } from '../../../harness/patience.ts';
+import { PROVISION_MS } from '../../../harness/servers/etcd.ts';
+import type { HoldfastServer } from '../../../harness/servers/holdfast.ts';
+import { LATEST_RELEASE, provideRelease } from '../../../harness/servers/release.ts';
+import { etcdMissing } from '../../servers/missing/etcd.ts';
+import { releaseMissing } from '../../servers/missing/release.ts';
+import { HttpClient } from '../http.ts';
+import { Stage, type StoreName } from '../stores.ts';
+
+const ONE_WORKER = ['--workers', '1'];
+const current = { args: ONE_WORKER };
+const reversible = { args: [...ONE_WORKER, '--allow-rollback'] };
+
+async function upgradeOf({ url }: HoldfastServer): Promise<{ final: boolean; detail?: string }> {
+  return (await new HttpClient(url).call('GET', '/v1/cluster')).body.upgrade;
+}
+
+const heldUpBy = (server: HoldfastServer, cause: string) =>
+  until(async () =>
+    expect(await upgradeOf(server)).toEqual({ final: false, detail: expect.stringContaining(cause) }),
+  );
+
+describe.skipIf(etcdMissing || releaseMissing)('the upgrade', () => {
+  let previous: { program: string; args: string[] };
+  let stage: Stage;
+  beforeAll(async () => {
+    previous = { program: (await provideRelease(LATEST_RELEASE)).path, args: ONE_WORKER };
+  }, PROVISION_MS);
+  afterEach(() => stage.close());
+
+  async function open(store: StoreName): Promise<void> {
+    stage = new Stage(store);
+    await stage.open();
+  }
+
+  async function expectPreviousRejected(): Promise<void> {
+    const late = await stage.spawn(previous);
+    expect((await late.ended).code).toBe(78);
+    expect(late.output).toContain('has format 4');
+  }
+
+  it('of a data folder is final before the first request, unless --allow-rollback is set', async () => {
+    await open('embedded');
+    await stage.start(reversible);
+    await heldUpBy(stage.server, '--allow-rollback');
+    const { lockToken } = (await stage.http.acquire('kept', { ttlMs: 600_000 })).body;
+    await stage.server.stop();
+    await stage.start(previous);
+    await stage.server.kill();
+
+    expect(await upgradeOf(await stage.start(current))).toEqual({ final: true });
+    expect((await stage.http.renew('kept', lockToken)).status).toBe(200);
+    await stage.server.stop();
+    await expectPreviousRejected();
+    expect(await upgradeOf(await stage.start(reversible))).toEqual({ final: true });
+    expect(stage.server.output).toContain('--allow-rollback has no effect');
+  });
+
+  it('of a new cluster is final from the start', async () => {
+    await open('etcd');
+    expect(await upgradeOf(await stage.start(current))).toEqual({ final: true });
+    await expectPreviousRejected();
+  });
+
+  it('waits for the last older owner, gateway and --allow-rollback, and then shuts out a paused process', async () => {
+    await open('etcd');
+    const old = await stage.start(previous);
+    const { lockToken } = (await stage.http.acquire('kept', { ttlMs: 600_000 })).body;
+    const upgraded = await stage.start(current);
+    await heldUpBy(upgraded, `process 127.0.0.1:${old.port} (0.11.0)`);
+    const gateway = await stage.start({ program: previous.program, args: ['--role', 'gateway'] });
+    const holding = await stage.start({ args: ['--role', 'gateway', '--allow-rollback'] });
+    await heldUpBy(upgraded, `--allow-rollback is set on gateway 127.0.0.1:${holding.port}`);
+    old.signal('SIGSTOP');
+    await holding.stop();
+    await heldUpBy(upgraded, `still runs: gateway 127.0.0.1:${gateway.port} (0.11.0)`);
+    const follower = await stage.start({ args: ['--role', 'gateway'] });
+    await gateway.stop();
+
+    for (const server of [upgraded, follower])
+      await until(async () => expect(await upgradeOf(server)).toEqual({ final: true }));
+    const printed = old.output.length;
+    old.signal('SIGCONT');
+    await until(() => !old.isRunning || old.output.slice(printed).includes('"upgraded'));
+    await expectPreviousRejected();
+    expect(old.output.slice(printed)).not.toContain('term begun');
+    expect((await stage.http.call('GET', '/v1/cluster')).body.processes).toHaveLength(1);
+    expect((await stage.http.renew('kept', lockToken)).status).toBe(200);
+  }, 120_000);
+});
