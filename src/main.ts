@@ -341,9 +341,11 @@ function createFront(services: Services): Front {
   const recorder = new ActivityRecorder(systemClock, () => activityOf(sources));
   recorder.start();
   const allowOrigins = [...settings.allowOrigin, ...ownOrigins(port, settings.tls !== undefined)];
+  let { restore = 0 } = cluster;
   return new Front({
     core,
     clusterId: cluster.id,
+    restore: () => restore,
     settings: { allowOrigins, hosts, routes: routeLayoutOf(services) },
     listener,
     auth,
@@ -365,6 +367,7 @@ function createFront(services: Services): Front {
       dataFolder: settings.data,
       clock: systemClock,
       randomHex: (bytes) => randomBytes(bytes).toString('hex'),
+      onRestored: (count) => (restore = count),
     }),
     gateways: () => services.gateways.list(),
     balancer,

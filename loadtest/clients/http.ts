@@ -18,6 +18,7 @@ interface Request {
   readonly path: string;
   readonly body?: string;
   readonly token?: string;
+  readonly session?: string;
 }
 
 export class HttpTransport implements Transport {
@@ -44,11 +45,12 @@ export class HttpTransport implements Transport {
   }
 
   send(call: Call): void {
-    const { method, path, body, token } = requestOf(call);
+    const { method, path, body, token, session } = requestOf(call);
     const route = this.routes[call.socket % this.routes.length];
     const headers = [...route.headers];
     if (body !== undefined) headers.push('content-type', 'application/json');
     if (token !== undefined) headers.push('holdfast-lock-token', token);
+    if (session !== undefined) headers.push('holdfast-session-id', session);
     const options = {
       method,
       path: route.base + path,
@@ -133,8 +135,8 @@ function requestOf(call: Call): Request {
       return { method: 'POST', path: '/v1/sessions', body };
     }
     case 'session.keepalive':
-      return { method: 'PUT', path: `/v1/sessions/${tokenText(call.session!)}` };
+      return { method: 'PUT', path: '/v1/sessions', session: tokenText(call.session!) };
     case 'session.end':
-      return { method: 'DELETE', path: `/v1/sessions/${tokenText(call.session!)}` };
+      return { method: 'DELETE', path: '/v1/sessions', session: tokenText(call.session!) };
   }
 }

@@ -3,7 +3,7 @@ import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { Authenticator } from '../../src/api/identity/auth.ts';
 import { PING } from '../../src/platform/op.ts';
 import { call, expectProblem, fresh } from './rig/calls.ts';
-import { CLUSTER_ID, type Rig, startRig } from './rig/rig.ts';
+import { CLUSTER_ID, RESTORE, type Rig, startRig } from './rig/rig.ts';
 import { binaryResponses, closeClients, frameOf, jsonResponses, open } from './rig/sockets.ts';
 
 let rig: Rig;
@@ -25,7 +25,7 @@ test('a JSON ping names the cluster since v1.2, even over the rate limit', async
   ];
   for (const { ws } of [current, older]) ws.send('{"id":1,"op":"ping"}');
   expect(await jsonResponses(current, 1)).toEqual([
-    { id: 1, status: 200, cluster: CLUSTER_ID, storage: 'etcd' },
+    { id: 1, status: 200, cluster: CLUSTER_ID, storage: 'etcd', restore: RESTORE },
   ]);
   expect(await jsonResponses(older, 1)).toMatchObject([{ code: 'rate_limited' }]);
 });
@@ -49,4 +49,14 @@ test('an HTTP request for another cluster has no effect', async () => {
   expectProblem(rejected, 'wrong_cluster');
   expect(rejected.headers.get('holdfast-cluster')).toBe(CLUSTER_ID);
   expect((await call(rig, 'POST', path, {}, { 'holdfast-cluster': CLUSTER_ID })).status).toBe(201);
+});
+
+test('a request of a client that has seen a later restore has no effect', async () => {
+  const acquire = (seen: unknown) =>
+    call(rig, 'POST', '/v1/locks/restored', {}, { 'holdfast-restore': String(seen) });
+  const rejected = await acquire(RESTORE + 1);
+  expectProblem(rejected, 'wrong_cluster');
+  expect(rejected.headers.get('holdfast-restore')).toBe(String(RESTORE));
+  expect(expectProblem(await acquire('soon'), 'bad_request')).toEqual(['header/Holdfast-Restore']);
+  expect((await acquire(RESTORE)).status).toBe(201);
 });

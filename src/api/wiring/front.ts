@@ -40,6 +40,8 @@ export interface FrontSettings {
 export interface FrontDependencies {
   readonly core: FrontCore;
   readonly clusterId: string;
+  /** See `ClusterRecord.restore`. */
+  readonly restore: () => number;
   readonly settings: FrontSettings;
   /** The listening port. The front starts handling its requests in `serve`. */
   readonly listener: Listener;
@@ -110,6 +112,7 @@ export class Front {
     return {
       requestTimeoutMs,
       clusterId: dependencies.clusterId,
+      restore: dependencies.restore,
       storage: this.storage,
       hosts: settings.hosts,
       workers: workers?.count ?? 0,
@@ -204,6 +207,7 @@ export class Front {
     };
     const context: SocketContext = {
       clusterId: this.dependencies.clusterId,
+      restore: this.dependencies.restore,
       storage: this.storage,
       region: core.settings.identity.region,
       load: () => this.webSockets.clients - 1,

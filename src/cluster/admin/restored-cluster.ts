@@ -36,7 +36,7 @@ import {
   untilFreeMs,
 } from '../../storage/slots/longest-ttl.ts';
 import { PackedWriter } from './packed-writer.ts';
-import { leaving, markRestore, raiseShard, type RestoreOptions } from './restored-shard.ts';
+import { countRestore, leaving, markRestore, raiseShard, type RestoreOptions } from './restored-shard.ts';
 
 export interface RestoredShard {
   readonly shard: ShardSettings;
@@ -69,6 +69,7 @@ export async function acceptCluster(
     halted.push({ ...one, record, writer: new PackedWriter(one.store, { key: HALTED_KEY, modRevision }) });
   }
   const mark = await markRestore(storesOf(halted), options);
+  await countRestore(storesOf(halted), options.clock.wallMs());
   const members = await Promise.all(storesOf(halted).map(readMembership));
   const slots = new Map<string, number>();
   for (const [name, cluster] of new Map(members.map((one) => [one.cluster!.place, one.cluster!]))) {

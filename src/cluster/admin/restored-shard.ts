@@ -194,6 +194,22 @@ export async function markRestore(
   return next;
 }
 
+/** Raises `ClusterRecord.restore` in all shards of a cluster, and returns it. */
+export async function countRestore(stores: readonly ShardStore[], wallMs: number): Promise<number> {
+  const entries = (await Promise.all(stores.map((store) => store.get(CLUSTER_KEY)))).map((entry) => entry!);
+  const records = entries.map(({ value }) => decodeClusterRecord(value));
+  // The copy may predate other restores, which only the clock can tell.
+  const restore = Math.max(Math.floor(wallMs) * 1_000, ...records.map((record) => (record.restore ?? 0) + 1));
+  for (const [i, store] of stores.entries()) {
+    const { succeeded } = await store.txn({
+      compares: [{ key: CLUSTER_KEY, modRevision: entries[i].modRevision }],
+      changes: [{ put: CLUSTER_KEY, value: encodeRecord({ ...records[i], restore }) }],
+    });
+    if (!succeeded) throw new ShardChanged(`the cluster record of shard ${store.name} has changed`);
+  }
+  return restore;
+}
+
 /** The changes that record again that a slot has left the shard. It moved after the copy was made. */
 export function leaving({ slot, shard, epoch }: Pick<SlotLocation, 'slot' | 'shard' | 'epoch'>): Change[] {
   const moved: MovedRecord = { epoch, shard, term: '', checkpoint: null, pending: false };

@@ -49,7 +49,7 @@ import { declareLost, NotLost } from './lost-shard.ts';
 import { passOnRestoreMark } from './missed-restore.ts';
 import { decidePlan, predecessorsIn, readPlan } from './plan-copies.ts';
 import { slotsThatNeed } from './removed-shards.ts';
-import { acceptRestored, hasData, type RestoreOptions } from './restored-shard.ts';
+import { acceptRestored, countRestore, hasData, type RestoreOptions } from './restored-shard.ts';
 import { ShardChanged } from './packed-writer.ts';
 import { restartWarnings, type ShardList } from './shard-list.ts';
 import {
@@ -95,6 +95,8 @@ export interface OperatorDependencies {
   readonly dataFolder: string;
   readonly clock: Clock;
   randomHex(bytes: number): string;
+  /** Receives the new `ClusterRecord.restore`. */
+  onRestored?(restore: number): void;
 }
 
 /** The desired state that an operator submits. */
@@ -332,6 +334,9 @@ export class ShardOperator {
       const wait = await waitForLocks(store, others, longestTtlMs);
       const waitMs = acceptTwoHolders ? 0 : wait.waitMs;
       const options = { ...(await this.restoreOptions()), waitMs };
+      // This may be a copy of the whole data folder, whose original can come back on another machine.
+      if (!this.dependencies.list.isShared)
+        this.dependencies.onRestored?.(await countRestore([store, ...others], options.clock.wallMs()));
       const slots = await acceptRestored(store, others, options);
       await checkUnserved(store);
       return { shard, slots, ...(acceptTwoHolders ? { waitMs } : wait), ...(paused && { paused }) };

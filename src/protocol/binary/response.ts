@@ -48,6 +48,15 @@ export const Section = {
   detail: 128,
 } as const;
 
+/** The sections of the responses that may have a trailer: to a ping, and to the renewal of a session or its stubs. */
+const HAVE_TRAILERS: readonly number[] = [
+  Section.token | Section.detail,
+  Section.token | Section.queue | Section.detail,
+  Section.claim,
+  Section.claim | Section.queue,
+  Section.queue | Section.detail,
+];
+
 /** Statuses of events. */
 export const Event = {
   /** The request is waiting. `queueLength` is its position in the queue, where 1 is next. */
@@ -129,6 +138,8 @@ export class OpResponse {
   permits = 1;
   /** Offset of `permits` in the buffer that was last read; 0 = every claim has one permit. */
   permitsAt = 0;
+  /** Offset of the trailer (trailers.ts) in the buffer that was last read; 0 = none. */
+  trailerAt = 0;
   queueLength = 0;
   retryAfterMs = 0;
   revision = 0;
@@ -426,7 +437,12 @@ export function readResponse(source: ByteSource, at: number, response: OpRespons
   if (sections & Section.detail) next = readDetail(source, next, end, response);
   response.permits = 1;
   response.permitsAt = 0;
+  response.trailerAt = 0;
   if (next === end) return end;
+  if (HAVE_TRAILERS.includes(sections) && (end - next) % 8 === (sections & Section.token ? 0 : 2)) {
+    response.trailerAt = next;
+    return end;
+  }
   if (end - next !== semaphoreClaims(response) * PERMITS_BYTES)
     throw new ProtocolError(`response at ${at}: ${end - next} bytes after its last section`);
   response.permits = view.getUint16(next, true);

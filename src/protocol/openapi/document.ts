@@ -50,8 +50,15 @@ const STORAGE_HEADER = {
   schema: { type: 'string', enum: ['etcd', 'embedded'] },
   description: 'embedded if the cluster has no shard on etcd, and therefore only this process',
 };
+const RESTORE_HEADER = {
+  schema: { type: 'integer', format: 'int64', minimum: 0 },
+  description:
+    'Rises with each restore of the cluster; 0 if there was none. Any request may send the highest value that ' +
+    'its client has seen: a process with a lower one then rejects it with wrong_cluster',
+};
 const RESPONSE_HEADERS = {
   'Holdfast-Cluster': { $ref: '#/components/headers/Cluster' },
+  'Holdfast-Restore': { $ref: '#/components/headers/Restore' },
   'Holdfast-Storage': { $ref: '#/components/headers/Storage' },
 };
 
@@ -76,7 +83,7 @@ function openApi(version: string): object {
     paths: paths(),
     components: {
       schemas: components,
-      headers: { Cluster: CLUSTER_HEADER, Storage: STORAGE_HEADER },
+      headers: { Cluster: CLUSTER_HEADER, Restore: RESTORE_HEADER, Storage: STORAGE_HEADER },
       securitySchemes: {
         key: { type: 'http', scheme: 'bearer', description: 'An API key, or an access token (JWT)' },
       },

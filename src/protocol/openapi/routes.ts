@@ -81,6 +81,8 @@ const SESSION_ID = { name: 'id', in: 'path', required: true, schema: jsonSchema(
 /** The parameter that each placeholder in a path stands for. */
 export const PATH_PARAMETERS = [NAME, SESSION_ID];
 const TOKEN = { name: 'Holdfast-Lock-Token', in: 'header', schema: jsonSchema(schemas.lockToken) };
+const SESSION_HEADER = { ...SESSION_ID, name: 'Holdfast-Session-Id', in: 'header' };
+const ID_IN_PATH = 'Deprecated, because proxies log the secret id. Send it in the header Holdfast-Session-Id';
 const PREFIX = query('prefix', jsonSchema(schemas.text(0, LIMITS.nameBytesMax)));
 const FLAG = { type: 'string', enum: ['true', 'false'], default: 'false' };
 const CURSOR = 'The nextCursor of the previous page';
@@ -242,9 +244,34 @@ export const ROUTES = {
     responses: { 201: 'Session', 200: 'Session' },
     errors: [...SESSION_ERRORS, 'idempotency_mismatch', 'quota_exceeded'],
   },
+  keepSessionAliveByHeader: {
+    method: 'PUT',
+    path: '/v1/sessions',
+    summary: 'Keep a session and all its locks alive',
+    parameters: [SESSION_HEADER],
+    responses: { 200: 'Session' },
+    errors: SESSION_ERRORS,
+  },
+  endSessionByHeader: {
+    method: 'DELETE',
+    path: '/v1/sessions',
+    summary: 'End a session and release all its locks',
+    parameters: [SESSION_HEADER],
+    responses: { 204: undefined },
+    errors: SESSION_ERRORS,
+  },
+  getSessionByHeader: {
+    method: 'GET',
+    path: '/v1/sessions',
+    summary: 'Get the state of a session',
+    parameters: [SESSION_HEADER],
+    responses: { 200: 'Session' },
+    errors: SESSION_ERRORS,
+  },
   keepSessionAlive: {
     method: 'PUT',
     path: '/v1/sessions/{id}',
+    description: ID_IN_PATH,
     summary: 'Keep a session and all its locks alive',
     responses: { 200: 'Session' },
     errors: SESSION_ERRORS,
@@ -252,6 +279,7 @@ export const ROUTES = {
   endSession: {
     method: 'DELETE',
     path: '/v1/sessions/{id}',
+    description: ID_IN_PATH,
     summary: 'End a session and release all its locks',
     responses: { 204: undefined },
     errors: SESSION_ERRORS,
@@ -259,6 +287,7 @@ export const ROUTES = {
   getSession: {
     method: 'GET',
     path: '/v1/sessions/{id}',
+    description: ID_IN_PATH,
     summary: 'Get the state of a session',
     responses: { 200: 'Session' },
     errors: SESSION_ERRORS,

@@ -137,8 +137,17 @@ async function openOther(
   clock: Pick<Clock, 'wallMs'>,
 ): Promise<void> {
   const { slots, birth, born } = places.find((place) => place.name === name)!;
-  const { id, hashKey, secret, alwaysPlaced } = cluster;
-  const shared = { format: cluster.format, id, hashKey, secret, place: name, places, alwaysPlaced } as const;
+  const { id, hashKey, secret, alwaysPlaced, restore } = cluster;
+  const shared = {
+    format: cluster.format,
+    id,
+    hashKey,
+    secret,
+    place: name,
+    places,
+    alwaysPlaced,
+    restore,
+  } as const;
   const prepare = () => preparePlace(stores, firstStores, cluster, clock.wallMs(), randomHex(8));
   try {
     const record = await openPart(

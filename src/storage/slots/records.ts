@@ -288,6 +288,11 @@ export interface ClusterRecord {
   readonly adding?: ClusterRecord['format'] | undefined;
   /** The cluster has had places from the start, so no name has ever changed its place. */
   readonly alwaysPlaced?: true | undefined;
+  /**
+   * Rises whenever a copy of the whole cluster is accepted, so that clients can tell the copy from an original that
+   * comes back. Absent means 0. A restore of one etcd shard leaves it alone, because its processes keep running.
+   */
+  readonly restore?: number | undefined;
 }
 
 export interface PlaceRecord {

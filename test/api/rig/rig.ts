@@ -18,6 +18,7 @@ import type { ShardFollower, SlotOwner } from '../../../src/worker/channel/ports
 import { UpgradeGate } from '../../../src/platform/upgrade-gate.ts';
 
 /** Few, because each rig's worker loads them all. */
+export const RESTORE = 1_799_000_000_000_000;
 export const CLUSTER_ID = '5f0c2a9e41d7b386';
 export const SLOTS = 32;
 
@@ -129,7 +130,7 @@ export async function startRig(options: RigOptions = {}): Promise<Rig> {
     auth: auth ?? new Authenticator(undefined),
     keyedTokens: new KeyedTokens(Buffer.from('a secret of the cluster')),
     ...{ core, listener, metrics, shardOperations, traces, activity: options.activity ?? idOnly(id) },
-    ...{ clusterId: CLUSTER_ID, acceptsPeers: () => true },
+    ...{ clusterId: CLUSTER_ID, restore: () => RESTORE, acceptsPeers: () => true },
   });
   worker.onMessage = (message) => core.workerMessage(0, message);
   const announce = announcer(front, worker, workers, id);

@@ -49,10 +49,15 @@ const NO_HEADERS: Readonly<Record<string, string>> = {};
 export const UNKNOWN_ORIGIN =
   'This origin is not allowed. The setting allow-origin lists the origins that may call the service.';
 
+const REPLACED =
+  'The header Holdfast-Restore shows that this server was replaced by a restored copy. Nothing was done; use another address.';
+
 export interface ExchangeContext {
   /** undefined during startup, until the shards have been read. */
   readonly clusterId?: string;
   readonly storage?: () => ClusterStorage;
+  /** See `ClusterRecord.restore`. */
+  readonly restore?: () => number;
   /** Whether the audit trail is on. It records client addresses. */
   readonly hasTrail?: boolean;
   /** undefined during startup, when the log already explains why all requests fail. */
@@ -310,11 +315,17 @@ export class Exchange {
     this.fault(code, detail, isWrong ? { 'WWW-Authenticate': 'Bearer error="invalid_token"' } : {});
   }
 
-  /** Whether the request expects this cluster, or none in particular. If not, responds with 421. */
+  /** Whether the request expects this cluster, or none in particular. If not, sends the error. */
   isForThisCluster(request: HttpRequest): boolean {
     const expected = request.getHeader('holdfast-cluster');
-    if (expected === '' || expected === this.context.clusterId) return true;
-    this.fault('wrong_cluster');
+    const seen = request.getHeader('holdfast-restore');
+    if (expected !== '' && expected !== this.context.clusterId) this.fault('wrong_cluster');
+    else if (seen === '') return true;
+    else if (!/^\d{1,16}$/.test(seen)) {
+      this.problem('header/Holdfast-Restore', 'must be the value of this header in an earlier response');
+      this.malformed();
+    } else if (Number(seen) > (this.context.restore?.() ?? Infinity)) this.fault('wrong_cluster', REPLACED);
+    else return true;
     return false;
   }
 
@@ -473,10 +484,11 @@ export class Exchange {
     let head = `${STATUS_LINES[status]}\r\nX-Request-Id: ${this.requestId}\r\nCache-Control: ${caching}`;
     if (this.context.clusterId !== undefined) head += `\r\nHoldfast-Cluster: ${this.context.clusterId}`;
     if (this.context.storage !== undefined) head += `\r\nHoldfast-Storage: ${this.context.storage()}`;
+    if (this.context.restore !== undefined) head += `\r\nHoldfast-Restore: ${this.context.restore()}`;
     if (this.allowedOrigin !== '') {
       head += `\r\nAccess-Control-Allow-Origin: ${this.allowedOrigin}`;
       head +=
-        '\r\nAccess-Control-Expose-Headers: X-Request-Id, Retry-After, Holdfast-Cluster, Holdfast-Storage\r\nVary: Origin';
+        '\r\nAccess-Control-Expose-Headers: X-Request-Id, Retry-After, Holdfast-Cluster, Holdfast-Restore, Holdfast-Storage\r\nVary: Origin';
     }
     if (headers !== NO_HEADERS) for (const name in headers) head += `\r\n${name}: ${headers[name]}`;
     return head;

@@ -69,6 +69,7 @@ const CONSOLE_ROUTES: readonly BoundRoute<Handler>[] = ['/', ...CONSOLE_PATHS].m
 }));
 const METRICS_TYPE = 'text/plain; version=0.0.4; charset=utf-8';
 const TOKEN_HEADER = 'holdfast-lock-token';
+const SESSION_HEADER = 'holdfast-session-id';
 const IDEMPOTENCY_HEADER = 'idempotency-key';
 const FORCE_PARAMETERS = ['force', 'reason', 'fencingToken'];
 const UNKNOWN_PATH = 'There is no such path. /openapi.json lists all paths.';
@@ -110,9 +111,13 @@ export class Http {
       runBatch: (exchange) => this.batch(exchange),
 
       openSession: (exchange) => this.submitSessionOp(exchange, new OneRequest(Kind.sessionOpen)),
-      keepSessionAlive: (exchange) => this.submitWithSessionId(exchange, Kind.sessionRenew),
-      endSession: (exchange) => this.submitWithSessionId(exchange, Kind.sessionEnd),
-      getSession: (exchange) => this.submitWithSessionId(exchange, Kind.sessionGet),
+      keepSessionAliveByHeader: (exchange, request) =>
+        this.submitWithSessionId(exchange, request, Kind.sessionRenew),
+      endSessionByHeader: (exchange, request) => this.submitWithSessionId(exchange, request, Kind.sessionEnd),
+      getSessionByHeader: (exchange, request) => this.submitWithSessionId(exchange, request, Kind.sessionGet),
+      keepSessionAlive: (exchange) => this.submitWithSessionPath(exchange, Kind.sessionRenew),
+      endSession: (exchange) => this.submitWithSessionPath(exchange, Kind.sessionEnd),
+      getSession: (exchange) => this.submitWithSessionPath(exchange, Kind.sessionGet),
 
       getShards: this.shared((exchange) => this.shards(exchange)),
       planShards: (exchange) => this.changeShards(exchange, 'plan'),
@@ -185,7 +190,9 @@ export class Http {
   ): boolean {
     if (method === 'POST') return path !== BATCH;
     if ((method !== 'PUT' && method !== 'DELETE') || query !== '') return true;
-    return endpoint !== this.router.lock && endpoint !== this.router.session;
+    return (
+      endpoint !== this.router.lock && endpoint !== this.router.session && path !== ROUTES.openSession.path
+    );
   }
 
   private isWithinRate(exchange: Exchange): boolean {
@@ -277,10 +284,16 @@ export class Http {
     this.readNameAndSubmit(exchange, request);
   }
 
-  private submitWithSessionId(exchange: Exchange, kind: number): void {
+  private submitWithSessionId(exchange: Exchange, headers: RequestHeaders, kind: number): void {
+    const request = new OneRequest(kind);
+    request.session = { id: headers.getHeader(SESSION_HEADER), pointer: 'header/Holdfast-Session-Id' };
+    this.submitSessionOp(exchange, request);
+  }
+
+  private submitWithSessionPath(exchange: Exchange, kind: number): void {
     const id = percentDecode(exchange.path.slice(SESSIONS.length), false);
     const request = new OneRequest(kind);
-    request.session = id?.toString() ?? '';
+    request.session = { id: id?.toString() ?? '', pointer: 'path/id' };
     this.submitSessionOp(exchange, request);
   }
 
@@ -411,7 +424,7 @@ function preflight(exchange: Exchange, endpoint: Endpoint<Handler>): void {
   exchange.empty(204, {
     'Access-Control-Allow-Methods': endpoint.allow,
     'Access-Control-Allow-Headers':
-      'Authorization, Content-Type, Holdfast-Cluster, Holdfast-Lock-Token, Idempotency-Key, X-Request-Id, Traceparent',
+      'Authorization, Content-Type, Holdfast-Cluster, Holdfast-Lock-Token, Holdfast-Restore, Holdfast-Session-Id, Idempotency-Key, X-Request-Id, Traceparent',
     'Access-Control-Max-Age': '600',
   });
 }

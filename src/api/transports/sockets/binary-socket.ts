@@ -9,6 +9,7 @@
  */
 import { codeOfWire, type ErrorCode } from '../../../platform/errors.ts';
 import { LIMITS } from '../../../platform/limits.ts';
+import { addRestore } from '../../../protocol/binary/trailers.ts';
 import { boundFor, isRenewal, Kind, Op, OpFlag, PING } from '../../../platform/op.ts';
 import { IntMap } from '../../../platform/tables/int-map.ts';
 import {
@@ -447,7 +448,8 @@ export class BinarySocket implements Connection, BinaryRequestHost {
       response.sections |= Section.queue;
       response.queueLength = this.context.load();
     }
-    writeResponse(this.own, response);
+    const start = writeResponse(this.own, response);
+    if (this.namesCluster) addRestore(this.own, start, this.context.restore());
   }
 
   private flushLater(): void {

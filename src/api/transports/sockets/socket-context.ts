@@ -11,6 +11,7 @@ import type { SilentWaiters } from './silent-waiters.ts';
 
 export interface SocketContext extends FrameContext {
   readonly clusterId: string;
+  readonly restore: () => number;
   readonly storage: () => ClusterStorage;
   readonly region: string | undefined;
   /** The number of client sockets besides the one that asks. */

@@ -132,7 +132,7 @@ test.each([
   ['GET', '/v1/batch', 'POST'],
   ['DELETE', '/healthz', 'GET, HEAD'],
   ['POST', '/metrics', 'GET, HEAD'],
-  ['GET', '/v1/sessions', 'POST'],
+  ['PATCH', '/v1/sessions', 'GET, HEAD, POST, PUT, DELETE'],
   ['POST', `/v1/sessions/${TOKEN}`, 'GET, HEAD, PUT, DELETE'],
 ])('%s %s is an unsupported method', async (method, path, allow) => {
   const reply = await call(method, path);

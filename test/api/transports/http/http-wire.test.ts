@@ -4,7 +4,7 @@ import { connect, type Socket } from 'node:net';
 import { expect, test } from 'vitest';
 import { LIMITS } from '../../../../src/platform/limits.ts';
 import { Client } from '../../rig/sockets.ts';
-import { raw, CLUSTER_ID } from '../../rig/rig.ts';
+import { raw, CLUSTER_ID, RESTORE } from '../../rig/rig.ts';
 import { startSharedRig } from '../../rig/shared-rig.ts';
 
 /** The part of a TCP stream that fits into one Ethernet frame. */
@@ -82,7 +82,7 @@ test('response headers, byte for byte', async () => {
     return text.replace(/(uWebSockets: |Date: |Connection: keep-alive|Keep-Alive: )[^\r]*\r\n/g, '');
   };
   const token = '0b0e9f3c-3f1d-4c5e-9a2b-5d1f0c7e8a99';
-  const common = `X-Request-Id: me\r\nCache-Control: no-store\r\nHoldfast-Cluster: ${CLUSTER_ID}\r\nHoldfast-Storage: etcd\r\n`;
+  const common = `X-Request-Id: me\r\nCache-Control: no-store\r\nHoldfast-Cluster: ${CLUSTER_ID}\r\nHoldfast-Storage: etcd\r\nHoldfast-Restore: ${RESTORE}\r\n`;
   const taken = await send('POST /v1/locks/wire', '', JSON.stringify({ lockToken: token }));
   const [head, body] = taken.split('\r\n\r\n');
   expect(`${head}\r\n`).toBe(

@@ -31,6 +31,16 @@ describe('a session over HTTP', () => {
     expectProblem(await call(rig, 'POST', '/v1/locks/another', { sessionId: UNKNOWN }), 'session_ended');
   });
 
+  test('with the id in a header', async () => {
+    const header = { 'holdfast-session-id': ID };
+    const send = (method: string) => call(rig, method, '/v1/sessions', undefined, header);
+    await call(rig, 'POST', '/v1/sessions', { sessionId: ID, owner: 'me' });
+    expect(await send('GET')).toMatchObject({ status: 200, body: { sessionId: ID, owner: 'me' } });
+    expect(await send('PUT')).toMatchObject({ status: 200, body: { sessionId: ID } });
+    expect((await send('DELETE')).status).toBe(204);
+    expectProblem(await send('PUT'), 'session_ended');
+  });
+
   test('an id is generated when none is given', async () => {
     const { body } = await call(rig, 'POST', '/v1/sessions');
     expect(body.sessionId).toMatch(/^[0-9a-f-]{36}$/);
@@ -39,6 +49,7 @@ describe('a session over HTTP', () => {
 
   test.each([
     ['POST', '/v1/sessions', { name: 'a' }, '/name'],
+    ['PUT', '/v1/sessions', {}, 'header/Holdfast-Session-Id'],
     ['PUT', '/v1/sessions/short', {}, 'path/id'],
     ['PUT', '/v1/sessions/%zz', {}, 'path/id'],
     ['GET', '/v1/sessions/', undefined, 'path/id'],

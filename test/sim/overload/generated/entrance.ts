@@ -49,7 +49,14 @@ export class Entrance {
     });
     this.context = {
       ...{ connections, routing, coordinators, staleRequests, clock, requestTimeoutMs, gate },
-      ...{ clusterId: '', storage: () => 'etcd', region: undefined, load: () => 0, traces: undefined },
+      ...{
+        clusterId: '',
+        restore: () => 0,
+        storage: () => 'etcd',
+        region: undefined,
+        load: () => 0,
+        traces: undefined,
+      },
       shedReport: overload.report,
       silentWaiters: new SilentWaiters(log),
       keyedTokens: new KeyedTokens(new Uint8Array(32)),

@@ -43,7 +43,8 @@ export class OneRequest {
   readonly kind: number;
   /** The lock name from the path: a string if it is printable ASCII, otherwise bytes. */
   name: Uint8Array | string | undefined;
-  session: string | undefined;
+  /** The id of a session, and where the request has it. */
+  session: { readonly id: string; readonly pointer: string } | undefined;
   lockToken = '';
   idempotencyKey = '';
   /** Query parameters of a forced release. */
@@ -122,7 +123,7 @@ function buildOne(
   builder.begin(kind, '', exchange.identity.caller);
   if (typeof name === 'string') builder.nameText(name, 'path/name');
   else if (name !== undefined) builder.nameBytes(name, 'path/name');
-  if (session !== undefined) builder.session(session, 'path/id');
+  if (session !== undefined) builder.session(session.id, session.pointer);
   if (lockToken !== '') builder.token(lockToken, TOKEN_POINTER);
   else if (needsLockToken(kind)) {
     builder.problem(TOKEN_POINTER, 'missing: the lock token of the claim');
