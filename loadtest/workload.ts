@@ -8,7 +8,7 @@
  *
  * Arrivals follow the clock and never wait for responses.
  */
-import { existsSync, readdirSync } from 'node:fs';
+import { readdirSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
 import { z } from 'zod';
 import { CODES } from '../src/platform/errors.ts';
@@ -160,10 +160,9 @@ export function isWorkloadFile(nameOrFile: string): boolean {
   return /[/\\.]/.test(nameOrFile);
 }
 
-/** A relative path starts at `folder`. If there is no such file, it starts at the working directory, as in 0.9.0. */
+/** A relative path starts at `folder`. */
 export function workloadIn(folder: string, nameOrFile: string): string {
-  const path = resolve(folder, nameOrFile);
-  return isWorkloadFile(nameOrFile) && (existsSync(path) || !existsSync(nameOrFile)) ? path : nameOrFile;
+  return isWorkloadFile(nameOrFile) ? resolve(folder, nameOrFile) : nameOrFile;
 }
 
 /**

@@ -75,7 +75,7 @@ export class WebSocketTransport implements Transport {
     this.calls[id] = call;
     const outgoing = (this.outgoing[socket] ??= { payload: new GrowingBytes(new ArrayBuffer(256)), ops: 0 });
     if (outgoing.ops === 0) this.touched.push(socket);
-    this.codec.write(outgoing.payload, id, call, call.isSentOnce && this.sockets.acceptsSentOnce(socket));
+    this.codec.write(outgoing.payload, id, call, call.isSentOnce && this.sockets.usesSentOnce);
     if (++outgoing.ops >= this.opsPerFrame) this.sendFrame(socket, outgoing);
   }
 

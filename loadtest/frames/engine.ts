@@ -231,9 +231,9 @@ export class FramesEngine {
     const socket = block % this.sockets.count;
     const frames = this.frames[part][step]!;
     if (frames === this.frames[part][Kind.release]) {
-      const isAccepted = this.sockets.acceptsSentOnce(socket);
+      const { usesSentOnce } = this.settings;
       for (let i = 0, id = block * this.ops; i < this.ops; i++, id++)
-        frames.setSentOnce(ofPart, i, isAccepted && this.granted[id] === 1);
+        frames.setSentOnce(ofPart, i, usesSentOnce && this.granted[id] === 1);
     }
     if (count === this.ops) this.sockets.send(socket, frames.of(ofPart));
     else this.sockets.send(socket, frames.partOf(ofPart, count, this.shed.subarray(block * this.ops)));

@@ -45,9 +45,10 @@ const WITH_SENT_ONCE: Readonly<Record<Subprotocol, string>> = {
   'holdfast.v1.json': 'holdfast.v1.1.json',
 };
 
+/** A status that ends the attempts to connect. */
+const UPGRADE_REQUIRED = 426;
+
 export class Connection {
-  /** False while the connection is not open, because a queued frame may reach an older server. */
-  acceptsSentOnce = false;
   /** Whether the server agreed to send its routes. */
   isRouted = false;
   private readonly usesSentOnce: boolean;
@@ -114,7 +115,6 @@ export class Connection {
   /** Drops all pending requests and reconnects, without calling `onCut`. */
   reset(): void {
     this.open = false;
-    this.acceptsSentOnce = false;
     this.backlog = [];
     this.socket?.destroy();
   }
@@ -168,7 +168,6 @@ export class Connection {
   private closed(): void {
     const wasOpen = this.open;
     this.open = false;
-    this.acceptsSentOnce = false;
     this.corked = false;
     this.socket = undefined;
     if (this.ended) return;
@@ -251,9 +250,12 @@ export class Connection {
       return 0;
     }
     const selected = /^sec-websocket-protocol: *(\S+)/im.exec(head)?.[1];
+    if (this.usesSentOnce && selected === this.subprotocol) {
+      this.handlers.onFailure('the server is too old for this load driver: upgrade it', UPGRADE_REQUIRED);
+      this.socket?.destroy();
+      return 0;
+    }
     this.isRouted = selected === ROUTED_SUBPROTOCOL;
-    this.acceptsSentOnce =
-      this.usesSentOnce && (this.isRouted || selected === WITH_SENT_ONCE[this.subprotocol]);
     this.open = true;
     this.handlers.onOpen();
     const waiting = this.backlog;

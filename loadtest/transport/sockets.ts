@@ -36,6 +36,10 @@ export class Sockets {
     this.handlers = handlers;
   }
 
+  get usesSentOnce(): boolean {
+    return this.settings.usesSentOnce;
+  }
+
   get count(): number {
     return this.connections.length;
   }
@@ -76,11 +80,6 @@ export class Sockets {
       };
       while (this.connections.length < Math.min(count, OPENING_MAX)) this.connect({ onOpen, onFailure });
     });
-  }
-
-  /** Whether a release that is sent on this socket now may have the "sent once" option. */
-  acceptsSentOnce(socket: number): boolean {
-    return this.connections[socket].acceptsSentOnce;
   }
 
   /** `frame` must not change until its responses have arrived. */

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { parse } from 'yaml';
-import { ALERTS, alertsOf, coverageOf, EarlierCounters, THRESHOLDS } from '../../src/console/state/alerts.ts';
+import { ALERTS, alertsOf, THRESHOLDS } from '../../src/console/state/alerts.ts';
 import { problemsOf } from '../../src/console/state/problems.ts';
 import { FAULTS, HELD } from '../../src/console/state/rates.ts';
 import type { Activity, Cluster } from '../../src/console/state/responses.ts';
@@ -107,6 +107,8 @@ const SELF = { id: 'p1', address: 'a:1', version: '0.3.0', self: true };
 const CLUSTER: Cluster = {
   process: SELF,
   processes: [SELF],
+  gateways: [],
+  unowned: [],
   slots: 10,
   shards: [{ name: 's0', engine: 'etcd', weight: 1, state: 'up', slots: 10, owners: [] }],
 };
@@ -249,58 +251,24 @@ test('a slow second is reported even if the last minutes were fast', () => {
   ]);
 });
 
-test('a silent process is reported, unless its version cannot respond', () => {
-  const peer = (id: string, version: string) => ({
-    id,
-    address: `${id}:1`,
-    version,
-    self: false,
-    link: 'up',
-  });
-  const cluster = { ...CLUSTER, processes: [SELF, peer('p2', '0.3.0'), peer('p3', '0.1.0')] };
-  expect(alertsOf(cluster, { processes: [new Process().activity], missing: ['p2', 'p3'] })).toEqual([
+test('a silent process is reported', () => {
+  const cluster = {
+    ...CLUSTER,
+    processes: [SELF, { ...SELF, id: 'p2', address: 'p2:1', self: false, link: 'up' }],
+  };
+  expect(alertsOf(cluster, { processes: [new Process().activity], missing: ['p2'] })).toEqual([
     { isBad: true, alert: 'HoldfastDown', text: 'The process at p2:1 does not respond.' },
   ]);
-  expect([coverageOf(CLUSTER), coverageOf(cluster)]).toEqual([
-    '',
-    expect.stringContaining('1 process older'),
-  ]);
-});
-
-test.each(['0.10.0', '0.20.0'])('version %s is not mistaken for one older than 0.3.0', (version) => {
-  const peer = { id: 'p2', address: 'p2:1', version, self: false, link: 'up' };
-  const cluster = { ...CLUSTER, processes: [SELF, peer] };
-  expect(alertsOf(cluster, { processes: [new Process().activity], missing: ['p2'] })).toMatchObject([
-    { alert: 'HoldfastDown' },
-  ]);
-  expect(coverageOf(cluster)).toBe('');
 });
 
 test('slots without an owner name their alert, unless they are just changing owners', () => {
-  expect(problemsOf({ ...CLUSTER, slots: 11, unowned: [] }, undefined)).toEqual([
+  expect(problemsOf({ ...CLUSTER, slots: 11 }, undefined)).toEqual([
     { isBad: false, text: expect.stringContaining('1 slot') },
   ]);
-  expect(problemsOf({ ...CLUSTER, slots: 11 }, undefined)).toMatchObject([
+  const unowned = [{ slots: 1, forMs: 9_000, detail: 'shard s0 is down' }];
+  expect(problemsOf({ ...CLUSTER, slots: 11, unowned }, undefined)).toMatchObject([
     { alert: 'HoldfastSlotsWithoutOwner' },
   ]);
-});
-
-test('errors of version 0.2.0 count from when the page first saw the process', () => {
-  const earlier = new EarlierCounters();
-  const { durations } = new Process().activity;
-  const alertsAt = (minute: number, internal: number): (string | undefined)[] => {
-    const old = {
-      process: 'p1',
-      atMs: minute * 60_000,
-      ops: {},
-      errors: { internal },
-      durations,
-      held: 0,
-      waiters: 0,
-    };
-    return alertsOf(CLUSTER, earlier.complete({ processes: [old], missing: [] })).map(({ alert }) => alert);
-  };
-  expect([alertsAt(60, 900), alertsAt(61, 950), alertsAt(67, 950)]).toEqual([[], ['HoldfastErrors'], []]);
 });
 
 test('an overload names the callers that are shed', () => {

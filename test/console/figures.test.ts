@@ -13,6 +13,9 @@ const BEFORE: Activity = {
   ops: { acquire: 100 },
   errors: { lock_held: 5 },
   durations: { boundsMs: [1, 2], counts: [100, 5, 0] },
+  latencies: [100, 5, 0],
+  shards: [],
+  earlier: {},
   held: 1,
   waiters: 0,
 };
@@ -21,7 +24,7 @@ const NOW: Activity = {
   atMs: 3_000,
   ops: { acquire: 180, release: 10 },
   errors: { lock_held: 9, shard_unavailable: 6 },
-  durations: { boundsMs: [1, 2], counts: [150, 55, 0] },
+  latencies: [150, 55, 0],
 };
 
 const LAST = new Map([['p1', BEFORE]]);
@@ -49,18 +52,30 @@ test('percentiles', () => {
 test('problems are described in sentences, most serious first', () => {
   const process = { id: 'p1', address: 'a:1', workers: 1, version: '1', self: true };
   const up = { name: 's0', engine: 'etcd', weight: 1, state: 'up', slots: 10, owners: [] } as const;
-  const cluster: Cluster = { process, processes: [process], slots: 10, shards: [up] };
+  const cluster: Cluster = {
+    process,
+    processes: [process],
+    gateways: [],
+    unowned: [],
+    slots: 10,
+    shards: [up],
+  };
   expect(problemsOf(cluster, ratesBetween(LAST, [BEFORE]))).toEqual([]);
   const owners = [{ address: 'a:2', worker: 0, state: 'leaving', slots: 3 }];
   const down = { ...up, state: 'down', detail: 'connection refused', slots: 9, owners } as const;
   const other = { ...process, self: false, address: 'a:2', link: 'waiting' };
   const found = problemsOf(
-    { ...cluster, shards: [down], processes: [process, other] },
+    {
+      ...cluster,
+      shards: [down],
+      processes: [process, other],
+      unowned: [{ slots: 1, forMs: 9_000, detail: 'down' }],
+    },
     ratesBetween(LAST, [NOW]),
   );
   expect(found.map(({ text }) => text.split(/[.:]/)[0])).toEqual([
     "Shard s0 can't be used",
-    '1 slot of 10 has no owner',
+    'No owner for 9 s',
     'This process cannot reach the process at a',
     '3 requests per second fail, most of them with shard_unavailable',
     'The process at a',

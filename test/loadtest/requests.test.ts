@@ -41,7 +41,7 @@ async function run(
   Engine: EngineClass,
   flags: string[],
   respond: (request: Buffer, engine: Engine) => Buffer | Promise<Buffer>,
-  newest = 'holdfast.v1.bin',
+  newest = 'holdfast.v1.1.bin',
 ) {
   const handleProtocols = (offered: Set<string>): string =>
     offered.has(newest) ? newest : 'holdfast.v1.bin';
@@ -122,11 +122,12 @@ describe.each([FramesEngine, ClientsEngine])('$name', (Engine) => {
     },
   );
 
-  test.each([
-    ['an older server', 'holdfast.v1.bin', []],
-    ['--no-sent-once', 'holdfast.v1.1.bin', ['--no-sent-once']],
-  ])('marks no release with %s', async (_, newest, flags) => {
-    const { releases } = await record(Engine, newest, ...flags);
+  test('says that a server without the "sent once" option is too old', async () => {
+    await expect(record(Engine, 'holdfast.v1.bin')).rejects.toThrow('the server is too old');
+  });
+
+  test('marks no release with --no-sent-once', async () => {
+    const { releases } = await record(Engine, 'holdfast.v1.1.bin', '--no-sent-once');
     expect(new Set(releases.map((request) => request[3]))).toEqual(new Set([0]));
   });
 });

@@ -2,11 +2,9 @@
 import { HoldfastError, type LockState } from '../../client/index.ts';
 import { queryOf, readJson } from '../../client/transport/reading.ts';
 import { withinRateLimit } from './rate-limit.ts';
-import { noticeLine, serversOf, type ServiceFlags } from './service.ts';
+import { serversOf, serverTooOld, type ServiceFlags } from './service.ts';
 
 const PAGE = 1_000;
-const OLDER_SERVICE =
-  'a process of the service is older than 0.10.0, so --owner finds no claim by the owner of its session';
 
 export interface ListedLock extends LockState {
   /** By fencing token, for the holders whose session has another owner than they have. */
@@ -31,10 +29,9 @@ export async function* lockPages(
 ): AsyncGenerator<readonly ListedLock[]> {
   const { prefix, owner } = flags;
   let servers = serversOf(flags);
-  let sessionOwners: string | undefined = 'true';
   let cursor: string | undefined;
   const read = (): Promise<Page> => {
-    const path = `/v1/locks?${queryOf({ prefix, owner, sessionOwners, limit: PAGE, cursor })}`;
+    const path = `/v1/locks?${queryOf({ prefix, owner, sessionOwners: 'true', limit: PAGE, cursor })}`;
     return readJson(servers, path, timeoutMs, undefined, (_url, { cluster }) => {
       // The addresses may lead to different clusters, and all pages must come from one.
       servers = servers.map((server) => ({ ...server, clusterId: server.clusterId ?? cluster }));
@@ -42,15 +39,9 @@ export async function* lockPages(
     });
   };
   do {
-    const page: Page = await attempt(read, cursor === undefined).catch(async (error: unknown) => {
-      // An older process rejects the parameter as unknown. Any other bad request is rejected again.
-      const mayBeOlder =
-        error instanceof HoldfastError && ['bad_request', 'mixed_versions'].includes(error.code);
-      if (!mayBeOlder || sessionOwners === undefined) throw error;
-      sessionOwners = undefined;
-      const plain = await attempt(read, cursor === undefined);
-      if (owner) process.stderr.write(noticeLine(OLDER_SERVICE, flags.json));
-      return plain;
+    const page: Page = await attempt(read, cursor === undefined).catch((error: unknown) => {
+      const isUnknown = error instanceof HoldfastError && error.code === 'bad_request';
+      throw isUnknown && error.message.includes('sessionOwners') ? serverTooOld('listing locks') : error;
     });
     yield page.locks;
     cursor = page.nextCursor ?? undefined;

@@ -8,7 +8,7 @@ import { readShardsRequest } from '../../platform/config/shards.ts';
 import { CommandError, Exit } from '../exit.ts';
 import { isTerminal, type Row, printHint, writeJson, writeTable } from './output.ts';
 import { SeenPlan } from './seen-plans.ts';
-import { exitCodeFor, type ServiceFlags, serviceOf } from './service.ts';
+import { exitCodeFor, serverTooOld, type ServiceFlags, serviceOf } from './service.ts';
 import { printable, showDuration } from './text.ts';
 
 export interface ShardsFlags extends ServiceFlags {
@@ -43,8 +43,7 @@ interface Moves {
 }
 
 interface Planned {
-  /** Older versions don't send it. */
-  readonly notes?: readonly string[];
+  readonly notes: readonly string[];
   readonly version: number;
   readonly moves: readonly Moves[];
   readonly slotsToMove: number;
@@ -54,9 +53,8 @@ interface Planned {
 }
 
 interface Status {
-  /** Older versions send neither this nor `unowned`. */
-  readonly cluster?: string;
-  readonly unowned?: readonly Unowned[];
+  readonly cluster: string;
+  readonly unowned: readonly Unowned[];
   readonly version: number;
   readonly at: string;
   readonly by: string;
@@ -103,7 +101,7 @@ const PATIENCE_MS = 4_000;
 const REMIND_MS = 10_000;
 
 export async function status(flags: ShardsFlags): Promise<void> {
-  const now = await request<Status>(flags, 'GET', '');
+  const now = await readStatus(flags, '');
   if (flags.json) return writeJson(now);
   writeTable({
     header: ['SHARD', 'ENGINE', 'WEIGHT', 'SLOTS', 'LOCKS', 'WAITING', 'SIZE', 'CHANGES/S', 'STATE'],
@@ -114,11 +112,11 @@ export async function status(flags: ShardsFlags): Promise<void> {
       return [name, engine, ...counts, size, String(changesPerSecond ?? '?'), detail ?? stateOf(name, now)];
     }),
   });
-  for (const group of now.unowned ?? []) warn(unownedText(group));
+  for (const group of now.unowned) warn(unownedText(group));
   printHint(`\n${sentenceOf(now)}`);
 }
 
-function stateOf(name: string, { unowned = [] }: Status): string {
+function stateOf(name: string, { unowned }: Status): string {
   const slots = unowned.reduce((sum, group) => sum + (group.shard === name ? group.slots : 0), 0);
   return slots === 0 ? 'ok' : `${slots} slots without an owner`;
 }
@@ -134,8 +132,8 @@ function warn(message: string): void {
 
 export async function plan(flags: ShardsFlags): Promise<void> {
   const content = flags.balance ? { balance: true } : readShardsRequest(fileOf(flags));
-  const before = await request<Status>(flags, 'GET', '?brief=true');
-  const planned = await request<Planned>(flags, 'POST', '/plan', { ...content, movesPerSecond: flags.rate });
+  const before = await readStatus(flags, '?brief=true');
+  const planned = await requestPlan(flags, { ...content, movesPerSecond: flags.rate });
   try {
     seenPlanOf(flags, before).write(content, { version: planned.version, weights: weightsText(before) });
   } catch (error) {
@@ -145,7 +143,7 @@ export async function plan(flags: ShardsFlags): Promise<void> {
     );
   }
   if (flags.json) return writeJson(planned);
-  for (const note of planned.notes ?? []) warn(note);
+  for (const note of planned.notes) warn(note);
   const weights = Object.entries(planned.weights ?? {});
   for (const [name, weight] of weights) process.stdout.write(`${name}: weight ${weight}\n`);
   if (weights.length > 0)
@@ -159,12 +157,12 @@ export async function apply(flags: ShardsFlags): Promise<void> {
   if (flags.yes !== undefined || flags.longestTtl !== undefined)
     throw new CommandError(Exit.usage, '--yes and --longest-ttl can only be used with --lost');
   const content = readShardsRequest(fileOf(flags));
-  const before = await request<Status>(flags, 'GET', '?brief=true');
+  const before = await readStatus(flags, '?brief=true');
   const seen = seenPlanOf(flags, before);
   const now = { version: before.version, weights: weightsText(before) };
   const version = flags.ifVersion ?? seen.expectedVersion(content, now);
   const wanted = { ...content, movesPerSecond: flags.rate, version };
-  const planned = await request<Planned>(flags, 'POST', '/plan', wanted);
+  const planned = await requestPlan(flags, wanted);
   if (!flags.json) printPlan(planned);
   const applied = await request<Status>(flags, 'POST', '/apply', {
     ...wanted,
@@ -177,7 +175,7 @@ export async function apply(flags: ShardsFlags): Promise<void> {
       `the record of the plan can't be deleted, so the next apply needs a new plan: ${(error as Error).message}`,
     );
   }
-  const { notes = [] } = planned;
+  const { notes } = planned;
   if (!flags.json) for (const note of notes) warn(note);
   report(flags, { ...(await follow(flags, applied, planned.slotsToMove)), ...(flags.json && { notes }) });
 }
@@ -251,7 +249,7 @@ function fileOf({ shards }: ShardsFlags): string {
 }
 
 function seenPlanOf(flags: ShardsFlags, { cluster }: Status): SeenPlan {
-  return new SeenPlan(cluster ?? serviceOf(flags).url, fileOf(flags));
+  return new SeenPlan(cluster, fileOf(flags));
 }
 
 function printPlan({ moves, slotsToMove, expectedMs, obstacles }: Planned): void {
@@ -280,13 +278,13 @@ async function follow(flags: ShardsFlags, begun: Status, all: number): Promise<S
   if (flags.detach) return begun;
   let reportAt = performance.now() + PATIENCE_MS;
   for (;;) {
-    const now = await request<Status>(flags, 'GET', '?brief=true');
+    const now = await readStatus(flags, '?brief=true');
     const left = now.slotsToMove;
     if (now.version > begun.version && weightsText(now) !== weightsText(begun)) throw replaced(now);
     // Behind a load balancer, another process may respond that has not learned of the change yet.
     if (now.version >= begun.version && (left === 0 || now.paused)) return now;
     if (isTerminal() && !flags.json) process.stdout.write(`\r${barOf(all - left, all)}\u001b[K`);
-    const reasons = [...now.obstacles, ...(now.unowned ?? []).map(unownedText)].join('; ');
+    const reasons = [...now.obstacles, ...now.unowned.map(unownedText)].join('; ');
     if (reasons === '') reportAt = performance.now() + PATIENCE_MS;
     if (performance.now() >= reportAt) {
       process.stderr.write(`${isTerminal() ? '\n' : ''}holdfast: slots are waiting: ${reasons}\n`);
@@ -330,6 +328,18 @@ function sentenceOf({ version, slotsToMove, paused, movesPerSecond, obstacles }:
 
 function showBytes(bytes: number): string {
   return bytes < 1024 * 1024 ? `${Math.ceil(bytes / 1024)} KiB` : `${(bytes / 1024 / 1024).toFixed(1)} MiB`;
+}
+
+async function readStatus(flags: ServiceFlags, query: string): Promise<Status> {
+  const now = await request<Status>(flags, 'GET', query);
+  if (!now.cluster || !now.unowned) throw serverTooOld('holdfast shards');
+  return now;
+}
+
+async function requestPlan(flags: ServiceFlags, wanted: object): Promise<Planned> {
+  const planned = await request<Planned>(flags, 'POST', '/plan', wanted);
+  if (!planned.notes) throw serverTooOld('holdfast shards');
+  return planned;
 }
 
 async function request<T>(flags: ServiceFlags, method: string, path: string, body?: object): Promise<T> {

@@ -3,12 +3,16 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { HoldfastError, Holder } from '../../client/index.ts';
 import { queryOf, readJson } from '../../client/transport/reading.ts';
 import { clipped, type Layout } from './fitting.ts';
-import { type Activity, type FollowFlags, followLists } from './listed-activity.ts';
 import { isTerminal, type Row, terminalWidth, textOf, writeJson, writeTable } from './output.ts';
-import { serversOf } from './service.ts';
+import { serversOf, serverTooOld, type ServiceFlags } from './service.ts';
 import { showDuration } from './text.ts';
 
-export type TopFlags = FollowFlags;
+export interface TopFlags extends ServiceFlags {
+  readonly sort: keyof typeof BY;
+  readonly prefix?: string;
+  /** In milliseconds. */
+  readonly interval: number;
+}
 
 /** A lock of `/v1/top`. */
 interface BusyLock {
@@ -28,12 +32,11 @@ interface Busiest {
   readonly missing: readonly string[];
 }
 
-/** A row of the table, from either `/v1/top` or the lock list. */
-type Shown = Pick<Activity, 'name' | 'queueLength' | 'heldMs' | 'changesPerSecond'> &
-  Partial<Pick<BusyLock, 'waited' | 'taken'>> & {
-    readonly mode?: string | undefined;
-    readonly holders: readonly Holder[];
-  };
+/** A row of the table. */
+interface Shown extends BusyLock {
+  readonly mode: string | undefined;
+  readonly changesPerSecond: number;
+}
 
 const ROWS = 20;
 const LIMIT = 100;
@@ -61,18 +64,15 @@ const CLEAR = '\u001b[2J';
 export async function top(flags: TopFlags): Promise<void> {
   const isLive = isTerminal() && !flags.json;
   const first = await busiest(flags).catch((error: HoldfastError) => {
-    if (error.code === 'not_found') return undefined;
-    throw error;
+    throw error.code === 'not_found' ? serverTooOld('holdfast top') : error;
   });
   if (isLive) process.stdout.write(CLEAR);
-  const show = (all: readonly Shown[], warning = ''): boolean => {
+  const show = (all: readonly Shown[], warning: string): boolean => {
     if (isLive) process.stdout.write(screenOf(all, warning, flags));
     else if (flags.json) writeJson({ locks: all.slice(0, ROWS) });
     else writeTable({ header: HEADER, rows: all.slice(0, ROWS).map(rowOf) });
     return isLive;
   };
-  if (first === undefined)
-    return followLists(flags, (all) => show(all.map(({ state, ...rest }) => ({ ...state, ...rest }))));
   for (let found = first; show(found.locks, found.warning); found = await busiest(flags))
     await pause(flags.interval);
 }
@@ -114,7 +114,7 @@ function screenOf(all: readonly Shown[], warning: string, { sort }: TopFlags): s
 }
 
 function rowOf({ name, queueLength, heldMs, changesPerSecond, mode = 'free', ...lock }: Shown): Row {
-  const { holders, waited = '', taken = '' } = lock;
+  const { holders, waited, taken } = lock;
   const held = holders.length === 0 ? '' : showDuration(heldMs);
   const owner = holders[0]?.owner ?? '';
   const rate = changesPerSecond.toFixed(1);

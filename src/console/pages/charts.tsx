@@ -52,7 +52,7 @@ export function Charts({ query }: { readonly query: URLSearchParams }) {
 }
 
 function Plots({ history }: { readonly history: ActivityHistory }) {
-  const { from, to, boundsMs, missing, withoutHistory } = history;
+  const { from, to, boundsMs, missing } = history;
   const { times, steps } = useMemo(() => withGaps(history), [history]);
   const line = (label: string, color: string, read: (step: HistoryStep) => number | undefined): Line => ({
     label,
@@ -92,13 +92,6 @@ function Plots({ history }: { readonly history: ActivityHistory }) {
         <p class="warn">
           The charts lack current data of {counted(missing.length, 'process', 'processes')} that did not
           respond.
-        </p>
-      )}
-      {withoutHistory.length > 0 && (
-        <p class="quiet">
-          Older versions keep no history: the requests and claims of{' '}
-          {counted(withoutHistory.length, 'process', 'processes')} count only since the console was first
-          opened, and their latency is unknown.
         </p>
       )}
     </>

@@ -1,7 +1,7 @@
 /** The overview: health, activity, shards, processes and gateways. */
 import { useMemo, useRef } from 'preact/hooks';
 import type { Activity, Cluster, ClusterActivity, Process } from '../state/responses.ts';
-import { alertsOf, coverageOf, EarlierCounters } from '../state/alerts.ts';
+import { alertsOf } from '../state/alerts.ts';
 import { useActivity, useCluster } from '../state/cluster.ts';
 import type { Live } from '../state/live.ts';
 import { Failed, Loaded, Name, State, Table } from '../parts.tsx';
@@ -67,8 +67,7 @@ interface HealthProps {
 
 /** Reports good health only if both sources are current. */
 function Health({ cluster, activity, rates }: HealthProps) {
-  const earlier = useMemo(() => new EarlierCounters(), []);
-  const counters = useMemo(() => activity.value && earlier.complete(activity.value), [activity.value]);
+  const counters = activity.value;
   const state = cluster.rejection ? undefined : cluster.value;
   const problems: Problem[] = [];
   if (state) problems.push(...problemsOf(state, activity.rejection ? undefined : rates));
@@ -87,8 +86,7 @@ function Health({ cluster, activity, rates }: HealthProps) {
   return (
     <p class="state good">
       All is well: no alert condition is met, {counted(shards.length, 'shard')}{' '}
-      {shards.length === 1 ? 'is up' : 'are up'}, and all {count(slots)} slots have an owner.{' '}
-      {coverageOf(state)}
+      {shards.length === 1 ? 'is up' : 'are up'}, and all {count(slots)} slots have an owner.
     </p>
   );
 }
@@ -157,7 +155,7 @@ function Processes({ cluster }: { readonly cluster: Cluster }) {
   );
 }
 
-function Gateways({ cluster: { process, gateways = [] } }: { readonly cluster: Cluster }) {
+function Gateways({ cluster: { process, gateways } }: { readonly cluster: Cluster }) {
   if (gateways.length === 0) return null;
   return (
     <Table caption="Gateways" columns={['Address', 'State', 'Version']}>

@@ -47,8 +47,7 @@ function Move({ status }: { readonly status: ShardsStatus }) {
   const { version, at, by, paused, movesPerSecond, slotsToMove, obstacles } = status;
   const change = version === 0 ? '' : `Last changed at ${moment(at)}${by === '' ? '' : ` by ${by}`}.`;
   if (slotsToMove === 0) return <p class="state good">No slots are moving. {change}</p>;
-  // Behind a load balancer, an older version may have responded.
-  const total = status.slotsInChange ?? slotsToMove;
+  const total = status.slotsInChange;
   const isStopped = paused || obstacles.length > 0;
   return (
     <section class={isStopped ? 'move warn' : 'move'} aria-labelledby="move-title">
@@ -82,10 +81,9 @@ const COLUMNS = ['Shard', 'State', '#Slots', '#Weight', '#Held', '#Waiting', 'Si
 
 export function ShardTable({ cluster, activity }: ShardTableProps) {
   const { processes = [] } = activity ?? {};
-  // Older versions don't count per shard, so a sum would be too low.
-  const isCounted = activity?.missing.length === 0 && processes.every(({ shards }) => shards !== undefined);
+  const isCounted = activity?.missing.length === 0;
   const total = ({ name }: Shard, of: 'held' | 'waiters'): string => {
-    const reports = processes.flatMap(({ shards = [] }) => shards.filter((one) => one.name === name));
+    const reports = processes.flatMap(({ shards }) => shards.filter((one) => one.name === name));
     return isCounted ? count(sum(reports.map((report) => report[of]))) : '–';
   };
   return (

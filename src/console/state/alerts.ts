@@ -3,7 +3,7 @@
  * needs no Prometheus. A condition is reported as soon as it holds, without the alert's `for` delay.
  * test/console/alerts.test.ts fails if the two files disagree.
  */
-import { bytes, counted, latency, percent } from '../format.ts';
+import { bytes, latency, percent } from '../format.ts';
 import type { Problem } from './problems.ts';
 import { FAULTS, percentile, sum } from './rates.ts';
 import type { Activity, Cluster, ClusterActivity, Counters, ShardActivity, StoreSize } from './responses.ts';
@@ -43,7 +43,7 @@ class Facts {
   rate(read: (counters: Counters) => number | undefined, windowMs: number = THRESHOLDS.windowMs): number {
     return sum(
       this.processes.map((now) => {
-        const before = now.earlier?.[windowMs] ?? now;
+        const before = now.earlier[windowMs] ?? now;
         const increase = Math.max(0, (read(now) ?? 0) - (read(before) ?? 0));
         // As in Prometheus, the few events of a young process are spread over the whole window.
         return (increase * 1_000) / Math.max(windowMs, now.atMs - before.atMs);
@@ -114,8 +114,7 @@ const LATELY = `in the last ${THRESHOLDS.windowMs / 60_000} minutes`;
 export const ALERTS: Readonly<Record<string, Alert>> = {
   HoldfastDown: critical(({ cluster, missing }) =>
     cluster.processes
-      // Version 0.1.0 never responds to activity queries. 0.2.0 reports itself as 0.1.0, too.
-      .filter(({ id, link, version }) => missing.includes(id) && link === 'up' && !version.startsWith('0.1.'))
+      .filter(({ id, link }) => missing.includes(id) && link === 'up')
       .map(({ address }) => `The process at ${address} does not respond.`),
   ),
   HoldfastShardDown: critical(
@@ -253,33 +252,7 @@ export function alertsOf(cluster: Cluster, activity: ClusterActivity, p99Now = 0
   const p99 = facts.percentileMs(0.99, ({ latencies }) => latencies);
   if (p99 > NOTABLE_P99_MS)
     found.push({ isBad: false, text: `Some requests are slow: P99 was ${latency(p99)} ${LATELY}.` });
-  // The latencies of version 0.2.0 include waits for locks.
-  else if (p99Now > NOTABLE_P99_MS && facts.processes.every(({ latencies }) => latencies !== undefined))
+  else if (p99Now > NOTABLE_P99_MS)
     found.push({ isBad: false, text: `Some requests are slow right now: P99 is ${latency(p99Now)}.` });
   return found;
-}
-
-/** Explains which processes the health checks cannot cover fully, or returns ''. */
-export function coverageOf({ processes }: Cluster): string {
-  const old = processes.filter(({ version }) => /^0\.[12]\./.test(version)).length;
-  return old === 0
-    ? ''
-    : `Latency and some other conditions are not checked for ${counted(old, 'process', 'processes')} older than 0.3.0.`;
-}
-
-/** Version 0.2.0 does not report its earlier counters, so the page remembers them while it is open. */
-export class EarlierCounters {
-  private readonly readings = new Map<string, Activity[]>();
-
-  complete(activity: ClusterActivity): ClusterActivity {
-    const { windowMs } = THRESHOLDS;
-    const processes = activity.processes.map((now) => {
-      if (now.earlier !== undefined) return now;
-      const readings = [...(this.readings.get(now.process) ?? []), now];
-      while (readings.length > 1 && now.atMs - readings[1].atMs >= windowMs) readings.shift();
-      this.readings.set(now.process, readings);
-      return { ...now, earlier: { [windowMs]: readings[0] } };
-    });
-    return { ...activity, processes };
-  }
 }

@@ -1,7 +1,7 @@
 /** Describes the cluster's problems in sentences, most serious first. */
 import type { Cluster, Process, Shard } from './responses.ts';
 import type { Rates } from './rates.ts';
-import { count, counted, duration } from '../format.ts';
+import { counted, duration } from '../format.ts';
 
 export interface Problem {
   readonly isBad: boolean;
@@ -36,7 +36,7 @@ function ofShard({ name, state, detail }: Shard): Problem[] {
 }
 
 function ofSlots({ slots, shards, unowned }: Cluster): Problem[] {
-  if (unowned !== undefined && unowned.length > 0)
+  if (unowned.length > 0)
     return unowned.map(({ slots: some, forMs, detail }) =>
       bad(
         `No owner for ${duration(forMs)}: requests for ${counted(some, 'slot')} fail. Cause: ${detail}.`,
@@ -46,14 +46,7 @@ function ofSlots({ slots, shards, unowned }: Cluster): Problem[] {
   const missing = slots - shards.reduce((sum, shard) => sum + shard.slots, 0);
   if (missing <= 0) return [];
   // Every move and handover leaves slots without an owner for a moment. `unowned` lists them if that lasts.
-  if (unowned !== undefined)
-    return [notice(`Changing owners: ${counted(missing, 'slot')}. Requests for their locks wait.`)];
-  return [
-    bad(
-      `${counted(missing, 'slot')} of ${count(slots)} ha${missing === 1 ? 's' : 've'} no owner. Requests for their locks wait.`,
-      'HoldfastSlotsWithoutOwner',
-    ),
-  ];
+  return [notice(`Changing owners: ${counted(missing, 'slot')}. Requests for their locks wait.`)];
 }
 
 function ofProcess({ address, self, link = 'up', linkDetail }: Process): Problem[] {

@@ -10,7 +10,7 @@ export interface Rates {
   readonly failure: string | undefined;
   /** Rejections per second because another client holds the lock. */
   readonly rejected: number;
-  /** Latencies in ms, or undefined if there was no request. Only version 0.2.0 includes waits for locks. */
+  /** Latencies in ms, or undefined if there was no request. They leave out waits for locks. */
   readonly p50: number | undefined;
   readonly p95: number | undefined;
   readonly p99: number | undefined;
@@ -48,8 +48,8 @@ export function ratesBetween(
     requests += (sum(activity.ops) - sum(last.ops) + sum(activity.errors) - sum(last.errors)) / seconds;
     for (const [code, count] of Object.entries(activity.errors))
       errors.set(code, (errors.get(code) ?? 0) + (count - (last.errors[code] ?? 0)) / seconds);
-    for (const [i, count] of latenciesOf(activity).entries())
-      durations[i] = (durations[i] ?? 0) + (count - latenciesOf(last)[i]) / seconds;
+    for (const [i, count] of activity.latencies.entries())
+      durations[i] = (durations[i] ?? 0) + (count - last.latencies[i]) / seconds;
   }
   if (responded === 0) return undefined;
   const rateOf = (codes: readonly string[]): number =>
@@ -65,10 +65,6 @@ export function ratesBetween(
     p95: at(0.95),
     p99: at(0.99),
   };
-}
-
-function latenciesOf({ latencies, durations }: Activity): readonly number[] {
-  return latencies ?? durations.counts;
 }
 
 export function sum(counts: Readonly<Record<string, number>> | readonly number[]): number {

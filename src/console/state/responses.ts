@@ -55,7 +55,7 @@ export interface ShardActivity {
   readonly size?: StoreSize | undefined;
 }
 
-/** Counts since the start of the process. A counter that is absent is 0, or unknown to that version. */
+/** Counts since the start of the process. A counter that is absent is 0. */
 export interface Counters {
   readonly atMs: number;
   readonly ops?: Readonly<Record<string, number>>;
@@ -72,6 +72,8 @@ export interface Activity extends Counters {
   readonly process: string;
   readonly ops: Readonly<Record<string, number>>;
   readonly errors: Readonly<Record<string, number>>;
+  readonly latencies: readonly number[];
+  readonly shards: readonly ShardActivity[];
   readonly durations: { readonly boundsMs: readonly number[]; readonly counts: readonly number[] };
   readonly held: number;
   readonly waiters: number;
@@ -87,7 +89,7 @@ export interface Activity extends Counters {
   readonly auditStuck?: readonly string[];
   readonly auditLagMs?: Readonly<Record<string, number>>;
   /** The counters at the start of each alert window, by its length in ms. */
-  readonly earlier?: Readonly<Record<number, Counters>>;
+  readonly earlier: Readonly<Record<number, Counters>>;
 }
 
 /** Rates per second, except for `held` and `waiters`. Histograms leave out trailing zeros. */
@@ -108,7 +110,6 @@ export interface ActivityHistory {
   readonly stepMs: number;
   readonly boundsMs: readonly number[];
   readonly steps: readonly HistoryStep[];
-  readonly withoutHistory: readonly string[];
   readonly missing: readonly string[];
 }
 
@@ -119,7 +120,7 @@ export interface ShardsStatus {
   readonly paused: boolean;
   readonly movesPerSecond: number;
   readonly slotsToMove: number;
-  readonly slotsInChange?: number;
+  readonly slotsInChange: number;
   readonly obstacles: readonly string[];
 }
 
@@ -159,12 +160,11 @@ export interface Cluster {
   readonly process: { readonly id: string; readonly address: string };
   /** The owners. */
   readonly processes: readonly Process[];
-  /** Older versions don't send it. */
-  readonly gateways?: readonly Pick<Process, 'id' | 'address' | 'version'>[];
+  readonly gateways: readonly Pick<Process, 'id' | 'address' | 'version'>[];
   readonly slots: number;
   readonly shards: readonly Shard[];
-  /** Slots that have had no owner for longer than a failover takes. Older versions don't send it. */
-  readonly unowned?: readonly { readonly slots: number; readonly forMs: number; readonly detail: string }[];
+  /** Slots that have had no owner for longer than a failover takes. */
+  readonly unowned: readonly { readonly slots: number; readonly forMs: number; readonly detail: string }[];
 }
 
 export interface Key {

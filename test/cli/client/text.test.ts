@@ -1,9 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { LockState } from '../../../src/client/index.ts';
 import { parseDuration } from '../../../src/platform/duration.ts';
 import { printable, quoted, showDuration } from '../../../src/cli/client/text.ts';
-import { Activities } from '../../../src/cli/client/listed-activity.ts';
 
 describe('durations', () => {
   it.each([
@@ -40,31 +38,5 @@ describe('user text', () => {
         expect(printable(text)).not.toMatch(/[\p{Cc}\u2028-\u202e\u2066-\u2069]/u);
       }),
     );
-  });
-});
-
-describe('the busiest locks', () => {
-  const lock = (name: string, revision: number, queueLength: number, fencingToken: number): LockState => ({
-    name,
-    held: true,
-    revision,
-    queueLength,
-    holders: [{ owner: '', fencingToken, mode: 'exclusive', expiresInMs: 1 }],
-  });
-
-  it('are computed from two lists', () => {
-    const activities = new Activities();
-    activities.update([lock('old', 1, 0, 1), lock('busy', 10, 0, 5)], 0, 'rate');
-    const second = [lock('old', 1, 0, 1), lock('busy', 30, 0, 15), lock('wanted', 99, 7, 1)];
-    const names = (order: 'rate' | 'held' | 'waiters', now: number) =>
-      activities.update(second, now, order).map(({ name }) => name);
-    const byRate = activities.update(second, 2_000, 'rate');
-    expect(byRate.map(({ name, changesPerSecond }) => [name, changesPerSecond])).toEqual([
-      ['busy', 10],
-      ['wanted', 0],
-      ['old', 0],
-    ]);
-    expect(names('held', 3_000)).toEqual(['old', 'wanted', 'busy']);
-    expect(names('waiters', 4_000)[0]).toBe('wanted');
   });
 });

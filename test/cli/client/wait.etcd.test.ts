@@ -6,12 +6,9 @@ import { Cluster } from '../../../harness/servers/cluster.ts';
 import { PATIENT_SERVER } from '../../../harness/servers/failure-timeout.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
 import type { ManagedProcess } from '../../../harness/servers/processes.ts';
-import { provideRelease, RELEASES, RELEASES_TO_RUN } from '../../../harness/servers/release.ts';
+import { LATEST_RELEASE, provideRelease } from '../../../harness/servers/release.ts';
 import { releaseMissing } from '../../servers/missing/release.ts';
 import { holdfast } from '../command.ts';
-
-/** 0.7.0 reports no planned handovers, like those before it. */
-const SERVERS = RELEASES.slice(RELEASES.indexOf('80fe6630')).filter((one) => RELEASES_TO_RUN.includes(one));
 
 describe.skipIf(etcdMissing)('holdfast wait', () => {
   let cluster: Cluster;
@@ -62,9 +59,9 @@ describe.skipIf(etcdMissing)('holdfast wait', () => {
     await expectShares(2);
   });
 
-  it.skipIf(releaseMissing).each(SERVERS)('works with a server of %s', async (release) => {
+  it.skipIf(releaseMissing)('works with a server of the latest release', async () => {
     await second.stop();
-    second.program = (await provideRelease(release)).path;
+    second.program = (await provideRelease(LATEST_RELEASE)).path;
     await second.start();
     second.program = undefined;
     expect((await wait(second)).code).toBe(0);

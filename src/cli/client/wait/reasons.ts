@@ -4,7 +4,6 @@ interface Owner {
   readonly process: string;
   readonly state: string;
   readonly slots: number;
-  readonly standby?: string | null;
 }
 
 /** See api/health/pending-work.ts. */
@@ -15,7 +14,7 @@ interface Pending {
   readonly states: Readonly<Record<string, string>>;
 }
 
-/** The parts of `/v1/cluster`, `/v1/activity` and `/v1/shards` that matter. 0.7.0 lacks the optional fields. */
+/** The parts of `/v1/cluster`, `/v1/activity` and `/v1/shards` that matter. */
 export interface Reports {
   readonly cluster: {
     readonly processes: readonly { readonly id: string; readonly address: string; readonly link?: string }[];
@@ -24,13 +23,13 @@ export interface Reports {
       readonly state: string;
       readonly owners: readonly Owner[];
     }[];
-    readonly pending?: Pending;
+    readonly pending: Pending;
   };
   readonly activity: {
     readonly processes: readonly {
       readonly process: string;
-      readonly slots?: number;
-      readonly standby?: string;
+      readonly slots: number;
+      readonly standby: string;
     }[];
     readonly missing: readonly string[];
   };
@@ -41,16 +40,13 @@ export interface Reports {
   };
 }
 
-const NOTHING_PENDING: Pending = { takeovers: 0, handovers: 0, copies: {}, states: {} };
-
 const slotsOf = (all: readonly { readonly slots: number }[]): number =>
   all.reduce((sum, { slots }) => sum + slots, 0);
 
 /** Each reason continues the words "waiting for". */
-export function reasonsToWait(reports: Reports, needsCopies: boolean): string[] {
-  const { cluster, activity, moves } = reports;
+export function reasonsToWait({ cluster, activity, moves }: Reports, needsCopies: boolean): string[] {
   const owners = cluster.shards.flatMap((shard) => shard.owners);
-  const { takeovers, handovers, copies, states } = cluster.pending ?? NOTHING_PENDING;
+  const { takeovers, handovers, copies, states } = cluster.pending;
   const reasons = cluster.shards.flatMap(({ name, state }) =>
     state === 'up' ? [] : `shard ${name}, which is ${state}`,
   );
@@ -70,18 +66,8 @@ export function reasonsToWait(reports: Reports, needsCopies: boolean): string[] 
     else if (needsCopies && copies[id] > 0 && standby !== 'off')
       reasons.push(`${address} to complete its standby copies of ${copies[id]} slots`);
   }
-  return [...reasons, ...reasonsFromOwners(reports, owners, needsCopies)];
-}
-
-function reasonsFromOwners(
-  { cluster, moves }: Reports,
-  owners: readonly Owner[],
-  needsCopies: boolean,
-): string[] {
   // The responding process lists its own slots only once it has loaded them.
-  const unserved = slotsOf(moves.shards) - slotsOf(owners) - (cluster.pending?.takeovers ?? 0);
-  if (unserved > 0) return [`${unserved} slots to be served`];
-  if (cluster.pending !== undefined || cluster.processes.length === 1 || !needsCopies) return [];
-  const uncopied = slotsOf(owners.filter(({ standby }) => standby === null));
-  return uncopied > 0 ? [`standby copies of ${uncopied} slots`] : [];
+  const unserved = slotsOf(moves.shards) - slotsOf(owners) - takeovers;
+  if (unserved > 0) reasons.push(`${unserved} slots to be served`);
+  return reasons;
 }

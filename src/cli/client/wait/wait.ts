@@ -4,7 +4,7 @@ import { HoldfastError } from '../../../client/errors.ts';
 import { readJson } from '../../../client/transport/reading.ts';
 import { CommandError, Exit } from '../../exit.ts';
 import { writeJson } from '../output.ts';
-import { noticeLine, serversOf, type Service, type ServiceFlags } from '../service.ts';
+import { noticeLine, serversOf, serverTooOld, type Service, type ServiceFlags } from '../service.ts';
 import { printable, showDuration } from '../text.ts';
 import { reasonsToWait, type Reports } from './reasons.ts';
 
@@ -19,8 +19,6 @@ const RESPONSE_MS_MIN = 3_000;
 const NOTICE_MS = 2_000;
 /** A standby notices new slots within a second, and its record may call it current until then. */
 const CONFIRM_MS = 1_500;
-/** An older server doesn't report planned handovers. They begin 3 s after a process has started or stopped. */
-const CONFIRM_OLDER_MS = 6_000;
 
 interface Sample {
   readonly reasons: readonly string[];
@@ -41,7 +39,7 @@ export async function wait(flags: WaitFlags): Promise<void> {
     hasResponded ||= cluster !== undefined;
     const shares = cluster === undefined || reasons.length > 0 ? undefined : sharesOf(cluster);
     if (shares !== undefined && shares === calm?.shares) {
-      if (now - calm.since >= (cluster?.pending ? CONFIRM_MS : CONFIRM_OLDER_MS)) break;
+      if (now - calm.since >= CONFIRM_MS) break;
       continue;
     }
     const text = printable(`waiting for ${reasons.join('; ') || 'the slots to stop moving'}`);
@@ -63,7 +61,7 @@ export async function wait(flags: WaitFlags): Promise<void> {
   else process.stdout.write('The cluster has settled.\n');
 }
 
-/** A server that is starting or stopping is only a reason to wait. @throws HoldfastError if a retry can't help */
+/** A server that is starting or stopping is only a reason to wait. @throws Error if a retry can't help */
 async function sample(servers: readonly Service[], deadline: number, needsCopies: boolean): Promise<Sample> {
   const timeoutMs = Math.min(RESPONSE_MS_MAX, Math.max(RESPONSE_MS_MIN, deadline - performance.now()));
   try {
@@ -72,6 +70,7 @@ async function sample(servers: readonly Service[], deadline: number, needsCopies
       readJson<Reports['activity']>(servers, '/v1/activity?scope=cluster', timeoutMs),
       readJson<Reports['moves']>(servers, '/v1/shards?brief=true', timeoutMs),
     ]);
+    if (!cluster.pending) throw serverTooOld('holdfast wait');
     return { cluster, reasons: reasonsToWait({ cluster, activity, moves }, needsCopies) };
   } catch (error) {
     if (!(error instanceof HoldfastError && error.retryable)) throw error;

@@ -140,7 +140,7 @@ describe('the history of a cluster', () => {
     viewer.run(10 * MINUTE, a, old);
     const history = viewer.query(HOUR, a, old);
     expect(ratesAt(history, 9, 11, 20)).toEqual([100, 120, 120]);
-    expect(history.withoutHistory).toEqual(['old']);
+    expect(history).toMatchObject({ withoutHistory: ['old'] });
   });
 });
 
