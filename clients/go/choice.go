@@ -25,26 +25,17 @@ func (all candidates) choiceAt(voters int) time.Time {
 	if welcome := all.welcome(); len(welcome) > 0 {
 		wait = min(wait, welcome.earliest().Sub(first)+nearness)
 	}
-	if _, votes := all.commonestCluster(); votes > 0 && 2*votes <= voters {
+	if _, votes := commonest(all.reports()); 2*votes <= voters {
 		wait = max(wait, voteTime)
 	}
 	return first.Add(wait)
 }
 
-// commonestCluster gives a tie to a cluster on etcd, and then to the earliest URL, so that clients with
-// the same list agree.
-func (all candidates) commonestCluster() (id string, most int) {
-	votes := map[string]int{}
+func (all candidates) reports() (reports []clusterReport) {
 	for _, c := range all {
-		votes[c.cluster]++
+		reports = append(reports, c.clusterReport)
 	}
-	rank := 0
-	for _, c := range all {
-		if count := votes[c.cluster]; c.cluster != "" && (count > most || (count == most && c.rank() > rank)) {
-			id, most, rank = c.cluster, count, c.rank()
-		}
-	}
-	return id, most
+	return reports
 }
 
 // choose draws one of the equally near servers, so that clients spread out.
@@ -62,8 +53,8 @@ func (all candidates) choose(preferredURL string) *link {
 // lightest returns the least loaded of the region's near servers, or nil unless its load is below the limit.
 func (all candidates) lightest(region string, below int) (best *link) {
 	for _, c := range all.nearest() {
-		if c.load != nil && *c.load < below && c.region == region {
-			best, below = c.link, *c.load
+		if c.load < below && c.region == region {
+			best, below = c.link, c.load
 		}
 	}
 	return best

@@ -21,12 +21,69 @@ func TestANewClientWaitsForAMajority(t *testing.T) {
 	equal(t, candidates{stray, first}.choiceAt(3).Sub(epoch), voteTime)
 	equal(t, candidates{stray, first, second}.choiceAt(3).Sub(epoch), nearness)
 	equal(t, candidates{stray}.choiceAt(0).Sub(epoch), nearness)
-	embedded := candidateOf("d", 0, "other")
-	embedded.storage = "embedded"
-	for _, all := range []candidates{{embedded, first}, {stray, first, second}, {first, stray}} {
-		id, _ := all.commonestCluster()
-		equal(t, id, "own")
+}
+
+func badGateway(w http.ResponseWriter, _ *http.Request) bool {
+	w.WriteHeader(http.StatusBadGateway)
+	return true
+}
+
+func TestAClusterOnEtcdWinsAgainstEmbeddedOnes(t *testing.T) {
+	t.Parallel()
+	own, stray := newService(t), newService(t)
+	stray.cluster, stray.storage = strings.Repeat("b", 16), "embedded"
+	own.intercept(badGateway)
+	acquiring := acquireLater(background, stray.client(WithURLs(stray.url+"/again", own.url)))
+	for range 3 {
+		stray.next("ping")
 	}
+	own.handshake.Store(nil)
+	mustLock(t, acquiring)
+	equal(t, len(stray.requests["acquire"]), 0)
+}
+
+func TestAnEmbeddedClusterNeedsAllAddresses(t *testing.T) {
+	t.Parallel()
+	s, down, other := newService(t), newService(t), newService(t)
+	s.storage, down.storage, other.storage, other.cluster = "embedded", "embedded", "embedded", strings.Repeat("b", 16)
+	down.intercept(badGateway)
+	for _, second := range []*service{down, other} {
+		client := s.client(WithURLs(second.url), WithTimeout(500*time.Millisecond))
+		for giveUpAt := time.Now().Add(patience); ; {
+			_, err := client.Acquire(background, "a")
+			if is(t, err, ErrUnavailable); strings.Contains(err.Error(), "set clusterId (WithClusterID)") {
+				break
+			}
+			equal(t, time.Now().Before(giveUpAt), true)
+		}
+		mustLock(t, acquireLater(background, s.client(WithURLs(second.url), WithClusterID(s.cluster))))
+	}
+	down.handshake.Store(nil)
+	mustLock(t, acquireLater(background, s.client(WithURLs(down.url))))
+}
+
+func TestAnOlderCopyIsNeverUsedAgain(t *testing.T) {
+	t.Parallel()
+	old, restored := newService(t), newService(t)
+	old.storage, restored.storage, restored.restore = "embedded", "embedded", 1_799_000_000_000_000
+	client := old.client(WithURLs(restored.url))
+	mustLock(t, acquireLater(background, client))
+	restored.intercept(badGateway)
+	restored.next("acquire").socket.CloseNow()
+	acquiring := acquireLater(background, client)
+	for range 3 {
+		old.next("ping")
+	}
+	restored.handshake.Store(nil)
+	mustLock(t, acquiring)
+	equal(t, len(old.requests["acquire"]), 0)
+}
+
+func TestAServerThatNamesNoClusterIsTooOld(t *testing.T) {
+	t.Parallel()
+	s := newService(t)
+	s.cluster = ""
+	equal(t, await(t, acquireLater(background, s.client())).err.(*Error).Code, "server_too_old")
 }
 
 func TestAServerThatCouldNotServeIsTheLastChoice(t *testing.T) {

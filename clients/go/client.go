@@ -43,6 +43,7 @@ type Client struct {
 	queues        map[string]*longQueue    // by name
 	newSessions   newSessions
 	lastOrder     time.Duration // of an acquire
+	finishing     int           // open calls that record finished work, for which a closed client stays connected
 }
 
 // New returns a client for the service at url, which may list several URLs, separated by commas. It
@@ -64,7 +65,7 @@ func New(url string, options ...Option) (*Client, error) {
 	c.expiries.readAt, c.renewals.readAt = time.Now(), time.Now()
 	c.closing, c.beginClosing = context.WithCancel(context.Background())
 	c.conn = &connection{settings: s, listener: c, open: map[uint64]*call{}, lastID: ping.ID, lockTimeLeft: Forever}
-	c.conn.cluster = cluster{id: s.clusterID, isPinned: s.clusterID != "", log: &s.log, warnings: map[string]string{}}
+	c.conn.cluster = newCluster(s, c.conn.leaveOlderCopy)
 	c.conn.agenda.moving, c.conn.agenda.unconfirmed = map[*call]bool{}, map[*call]bool{}
 	c.conn.leftAt = map[string]time.Time{}
 	c.conn.ctx, c.conn.stop = context.WithCancel(context.Background())

@@ -1,7 +1,6 @@
 package holdfast
 
 import (
-	"cmp"
 	"slices"
 	"time"
 )
@@ -21,16 +20,17 @@ func Grace(grace time.Duration) CloseOption {
 	return func(p *closeParams) { p.grace, p.hasGrace = grace, true }
 }
 
-// LeaveLocks lets locks and sessions expire instead of releasing them. It makes the default [Grace] 0.
+// LeaveLocks lets all locks and sessions expire, also those in use. It makes the default [Grace] 0.
 func LeaveLocks() CloseOption {
 	return func(p *closeParams) { p.leavesLocks = true }
 }
 
-// Close fails open calls with [ErrClosed], and cancels the contexts of all locks and sessions. Holders
-// that have ever called Context, Err or Remaining then have 2 s to stop their work and release. After
-// that, Close releases the rest and disconnects, within about half a second.
+// Close fails open calls with [ErrClosed], and cancels the contexts of all locks and sessions. A lock is
+// in use if its holder has ever called Context, Err or Remaining. Close waits up to 2 s for such holders
+// to release. It then releases the locks that are not in use, and returns within about half a second.
 //
-// Only a log handler or token function that blocks outlives it. The error is always nil.
+// A lock that is still in use, and its session, are renewed until the holder releases it or the process
+// exits. Otherwise only a log handler or token function that blocks outlives Close. The error is always nil.
 func (c *Client) Close() error {
 	return c.Shutdown()
 }
@@ -58,55 +58,78 @@ func (c *Client) shutDown(p closeParams) {
 	c.conn.beginClosing()
 	held := c.allHeld()
 	for _, lock := range held {
-		lock.end("closed")
+		lock.signal("closed")
 	}
-	isUnused := func(l *Lock) bool { return !p.hasGrace && !l.isInUse.Load() }
-	c.awaitHolders(slices.DeleteFunc(slices.Clone(held), isUnused), time.Now().Add(p.grace))
-	for _, lock := range held {
-		// The end of a session releases all its locks with one request, but starts their lock delays.
-		if !p.leavesLocks && (lock.session == nil || lock.hasLockDelay) {
-			lock.discard()
+	awaited := slices.DeleteFunc(slices.Clone(held), func(l *Lock) bool { return !p.hasGrace && !l.isNeeded() })
+	giveUpAt := time.Now().Add(p.grace)
+	c.conn.poll(gracePoll, func() bool {
+		for len(awaited) > 0 && awaited[0].isStopped {
+			awaited = awaited[1:]
 		}
+		return (len(awaited) == 0 && c.finishing == 0) || !time.Now().Before(giveUpAt)
+	})
+	var sessions map[*Lock]bool
+	if p.leavesLocks {
+		for _, lock := range held {
+			lock.end("closed")
+		}
+	} else {
+		sessions = releaseUnused(held)
 	}
-	c.conn.mu.Unlock()
-	c.conn.close()
+	if len(c.held) == 0 && c.finishing == 0 {
+		c.conn.mu.Unlock()
+		c.conn.close()
+	} else {
+		c.conn.flush()
+		c.conn.mu.Unlock()
+		go c.linger(sessions)
+	}
 	c.conn.log.flush()
 }
 
-// isInGrace reports whether the lock was lost only to Close, which still renews it. It needs the mutex.
-func (l *Lock) isInGrace() bool {
-	return l.ended == "closed" && !l.isReleaseSent && l.client.conn.ctx.Err() == nil
-}
-
-// awaitHolders needs the mutex, and unlocks it while it waits. It renews the claims, because a TTL
-// may be shorter than the grace.
-func (c *Client) awaitHolders(awaited []*Lock, giveUpAt time.Time) {
-	renewals := map[*Lock]*call{}
-	due := schedule{readAt: time.Now()}
-	for _, l := range awaited {
-		l = cmp.Or(l.session, l)
-		due.set(&l.nextRenewal, l.nextRenewal.at)
-	}
-	for now := time.Now(); len(awaited) > 0 && now.Before(giveUpAt); now = time.Now() {
-		due.run(now, func(l *Lock) {
-			if l.isReleaseSent || !l.renewsItself(now) {
-				return
-			}
-			if renewals[l] == nil {
-				// The lock is lost already, so the response changes nothing.
-				renewals[l] = &call{request: l.renewRequest(), giveUpAt: giveUpAt, isFinal: true, done: func(*message, *Error) {}}
-			}
-			due.set(&l.nextRenewal, now.Add(max(gracePoll, min(l.ttl, l.pendingTTL)/3)))
-			c.conn.submit(renewals[l], 0)
-		})
-		c.conn.mu.Unlock()
-		time.Sleep(gracePoll)
-		c.conn.mu.Lock()
-		for len(awaited) > 0 && awaited[0].isReleaseSent && !awaited[0].isKeepOpen {
-			awaited = awaited[1:]
+// releaseUnused returns the sessions that last only because one of their locks is in use. It needs the mutex.
+func releaseUnused(held []*Lock) map[*Lock]bool {
+	// A holder may begin to use its lock at any time, so each is asked once. A session comes after its locks.
+	var unused []*Lock
+	sessions, hasNeededLock := map[*Lock]bool{}, map[*Lock]bool{}
+	for _, lock := range held {
+		switch {
+		case lock.isNeeded():
+			hasNeededLock[lock.session] = true
+		case hasNeededLock[lock]:
+			sessions[lock] = true
+		default:
+			unused = append(unused, lock)
 		}
 	}
-	for _, k := range renewals {
-		c.conn.forget(k)
+	for _, lock := range unused {
+		// The end of a session releases all its locks with one request, but starts their lock delays.
+		isCovered := lock.session != nil && !lock.hasLockDelay && !hasNeededLock[lock.session]
+		if lock.end("closed"); !isCovered {
+			lock.discard()
+		}
 	}
+	return sessions
+}
+
+// linger stays connected until the holders of the locks in use have released or lost them.
+func (c *Client) linger(sessions map[*Lock]bool) {
+	c.conn.mu.Lock()
+	c.conn.poll(tick, func() bool {
+		for session := range sessions {
+			if session.members.isEmpty() {
+				delete(sessions, session)
+				session.end("closed")
+				session.discard()
+			}
+		}
+		return len(c.held) == 0 && c.finishing == 0
+	})
+	c.conn.mu.Unlock()
+	c.conn.close()
+}
+
+// isNeeded reports whether work may still rely on the lock. It needs the mutex.
+func (l *Lock) isNeeded() bool {
+	return !l.isStopped && (l.isInUse.Load() || (l.session != nil && l.session.isInUse.Load()))
 }

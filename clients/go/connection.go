@@ -1,6 +1,7 @@
 package holdfast
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"maps"
@@ -59,7 +60,7 @@ type listener interface {
 //	idle ─► dialing ─► linked ─► dialing              the link broke
 //	           │          └────► linked and dialing   the server is silent, drains, can't serve or asks for a move
 //	           └─► idle, and every open call fails    every server rejects the client
-//	any ─► closing: only releases go on ─► closed
+//	any ─► closing: only releases and renewals go on ─► closed
 //
 // Its methods need mu, unless they lock it themselves.
 type connection struct {
@@ -250,8 +251,8 @@ func (c *connection) notify(r request) {
 // timeoutOf explains why the call has no result.
 func (c *connection) timeoutOf(k *call) *Error {
 	err := unavailable("no response came in time")
-	if c.trouble != nil {
-		err.Message, err.cause = c.trouble.Message, c.trouble
+	if trouble := cmp.Or(c.cluster.doubt, c.trouble); trouble != nil {
+		err.Message, err.cause = trouble.Message, trouble
 	}
 	if k.rejection != nil {
 		err.Message += "; the last response was " + k.rejection.Message
@@ -371,7 +372,7 @@ func (c *connection) dialed(ctx context.Context, d *dialer, rejection *Error) *l
 		return nil
 	}
 	if found == nil && rejection == nil {
-		// An HTTP call has decided for another cluster meanwhile.
+		// An HTTP call has found another cluster or a newer copy meanwhile.
 		c.dial()
 		return nil
 	}
@@ -418,6 +419,15 @@ func (c *connection) clusterMissed(ctx context.Context) {
 	}
 	c.dropLink()
 	c.listener.startedOver()
+}
+
+func (c *connection) leaveOlderCopy() {
+	if c.link == nil {
+		return
+	}
+	if err := c.cluster.mismatch(c.link.url, c.link.clusterReport); err != nil {
+		c.disconnected(err)
+	}
 }
 
 func (c *connection) dropLink() {
@@ -603,15 +613,25 @@ func (c *connection) beginClosing() {
 	}
 }
 
-// close waits until the releases have their responses, or for a short time, and then for all goroutines.
-func (c *connection) close() {
-	giveUpAt := time.Now().Add(finishTime)
-	c.mu.Lock()
-	for len(c.open) > 0 && time.Now().Before(giveUpAt) {
+// poll unlocks the mutex between its checks.
+func (c *connection) poll(interval time.Duration, isDone func() bool) {
+	for !isDone() {
 		c.mu.Unlock()
-		time.Sleep(time.Millisecond)
+		time.Sleep(interval)
 		c.mu.Lock()
 	}
+}
+
+// flush waits until the releases have their responses, or for a short time.
+func (c *connection) flush() {
+	giveUpAt := time.Now().Add(finishTime)
+	c.poll(time.Millisecond, func() bool { return len(c.open) == 0 || time.Now().After(giveUpAt) })
+}
+
+// close flushes, and then waits for all goroutines. It locks the mutex itself.
+func (c *connection) close() {
+	c.mu.Lock()
+	c.flush()
 	for _, k := range c.calls() {
 		c.finish(k, nil, closedError())
 	}

@@ -23,6 +23,7 @@ type dialer struct {
 
 	attempts      []*attempt       // the open ones, the oldest first
 	opened        map[string]*link // by URL: the links that wait for the choice
+	hasChoice     bool             // the client may use one of them
 	finished      chan *attempt
 	keyRejectedAt time.Time
 	// Whether the current round has found a process that may belong to the cluster.
@@ -62,7 +63,7 @@ func (d *dialer) find(ctx context.Context) (rejection *Error) {
 		if !slices.ContainsFunc(round, d.hasFailed) {
 			d.conn.dialFailed(ctx, unavailable("no response from %s", strings.Join(d.conn.urls, ", ")))
 		}
-		hasHope := func(a *attempt) bool { return !d.hasFailed(a) || a.err.Retryable }
+		hasHope := func(a *attempt) bool { return !d.hasFailed(a) || a.err == nil || a.err.Retryable }
 		if !slices.ContainsFunc(round, hasHope) && !d.mayGetNewKey(round[0].err) {
 			return round[0].err
 		}
@@ -97,21 +98,38 @@ func (d *dialer) begin(ctx context.Context, url string) *attempt {
 func (d *dialer) collect(ctx context.Context, limit time.Duration, round []*attempt) {
 	timer := time.NewTimer(limit)
 	defer timer.Stop()
-	for len(d.opened) > 0 || round == nil || slices.ContainsFunc(round, func(a *attempt) bool { return !d.hasFailed(a) }) {
+	defer d.dropDoubtful(ctx)
+	for d.hasChoice || round == nil || slices.ContainsFunc(round, func(a *attempt) bool { return !d.hasFailed(a) }) {
 		select {
 		case <-ctx.Done():
 			return
 		case <-timer.C:
 			return
 		case a := <-d.finished:
-			if choiceAt := d.record(ctx, a); len(d.opened) > 0 {
+			if choiceAt := d.record(ctx, a); d.hasChoice {
 				timer.Reset(time.Until(choiceAt))
 			}
 		}
 	}
 }
 
-// record takes the result of an attempt. If a link is open, it returns when to choose.
+// dropDoubtful closes links to an embedded cluster that the other URLs have not confirmed.
+func (d *dialer) dropDoubtful(ctx context.Context) {
+	if d.hasChoice || len(d.opened) == 0 {
+		return
+	}
+	for _, l := range d.opened {
+		l.socket.CloseNow()
+	}
+	clear(d.opened)
+	d.conn.mu.Lock()
+	defer d.conn.mu.Unlock()
+	if doubt := d.conn.cluster.doubt; doubt != nil && ctx.Err() == nil {
+		d.conn.report(doubt)
+	}
+}
+
+// record takes the result of an attempt. If there is a choice, it returns when to choose.
 func (d *dialer) record(ctx context.Context, a *attempt) (choiceAt time.Time) {
 	c := d.conn
 	d.attempts = slices.DeleteFunc(d.attempts, func(other *attempt) bool { return other == a })
@@ -124,6 +142,7 @@ func (d *dialer) record(ctx context.Context, a *attempt) (choiceAt time.Time) {
 		d.foundBusyServer = true
 		c.cluster.found()
 	}
+	d.hasChoice = len(d.opened) > 0 && c.cluster.acceptsAny(d.reports())
 	if len(d.opened) == 0 {
 		if ctx.Err() == nil && d.moveBelow == 0 {
 			c.report(a.err)
@@ -149,6 +168,14 @@ func (d *dialer) admit(a *attempt) {
 	d.conn.spawn(func() { a.link.socket.CloseNow() })
 }
 
+func (d *dialer) reports() map[string]clusterReport {
+	byURL := map[string]clusterReport{}
+	for url, l := range d.opened {
+		byURL[url] = l.clusterReport
+	}
+	return byURL
+}
+
 // candidates needs the mutex.
 func (d *dialer) candidates() (all candidates) {
 	for _, url := range d.conn.urls {
@@ -166,9 +193,7 @@ func (d *dialer) candidates() (all candidates) {
 // choose returns nil if no link of the client's cluster is open. It needs the mutex.
 func (d *dialer) choose() *link {
 	c, all := d.conn, d.candidates()
-	if c.cluster.id == "" {
-		c.cluster.id, _ = all.commonestCluster()
-	}
+	c.cluster.decide(d.reports())
 	all = slices.DeleteFunc(all, func(one candidate) bool { return c.cluster.mismatch(one.url, one.clusterReport) != nil })
 	if len(all) == 0 {
 		return nil

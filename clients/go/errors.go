@@ -139,6 +139,10 @@ func ttlPending(name string, pending time.Duration) *Error {
 	return &Error{Code: "ttl_pending", Message: fmt.Sprintf(format, name, pending)}
 }
 
+func tooOld(what string) *Error {
+	return &Error{Code: "server_too_old", Message: "the server is too old for " + what + ": upgrade it to 0.12.0 or later"}
+}
+
 func closedError() *Error {
 	return &Error{Code: "closed", Message: "the client was closed"}
 }

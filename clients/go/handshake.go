@@ -60,7 +60,7 @@ func (s *settings) shakeHands(ctx context.Context, server string, ip net.IPAddr,
 	socket, response, err := websocket.Dial(ctx, server, &websocket.DialOptions{
 		HTTPClient:   client,
 		HTTPHeader:   header,
-		Subprotocols: []string{protocolV13, protocolV12, protocolV11, protocolV1},
+		Subprotocols: protocols,
 	})
 	if err != nil && response != nil && response.Body != nil {
 		return handshake{rejection: rejectionOf(server, response), status: response.StatusCode}, nil

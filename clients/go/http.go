@@ -21,6 +21,7 @@ import (
 const (
 	clusterHeader = "Holdfast-Cluster"
 	storageHeader = "Holdfast-Storage"
+	restoreHeader = "Holdfast-Restore"
 )
 
 // Filter selects the locks of [Client.List]. The zero value selects all.
@@ -112,7 +113,7 @@ func (c *Client) callHTTP(ctx context.Context, k *httpCall) (*httpResult, error)
 	defer context.AfterFunc(c.closing, cancel)()
 	k.giveUpAt, k.readPatience = time.Now().Add(c.conn.timeout), silence
 	urls, first := c.conn.urls, 0
-	if c.conn.knownCluster() == "" && len(urls) > 1 {
+	if id, _ := c.conn.knownCluster(); id == "" && len(urls) > 1 {
 		c.connect(limited, min(c.conn.timeout, silence)/2)
 	}
 	c.conn.mu.Lock()
@@ -154,13 +155,14 @@ func (c *Client) connect(ctx context.Context, limit time.Duration) {
 	}, func() { c.conn.forget(k) })
 }
 
-func (c *connection) knownCluster() string {
+func (c *connection) knownCluster() (id string, restore uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.cluster.id
+	return c.cluster.id, c.cluster.restore
 }
 
-// checkCluster returns an error with the code "wrong_cluster" if a response names another cluster.
+// checkCluster returns an error with the code "wrong_cluster" if a response names another cluster, or an
+// older copy.
 func (c *connection) checkCluster(socketURL string, response *http.Response) *Error {
 	named := response.Header.Get(clusterHeader)
 	if named == "" {
@@ -168,10 +170,16 @@ func (c *connection) checkCluster(socketURL string, response *http.Response) *Er
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.cluster.id == "" && response.StatusCode == http.StatusOK {
-		c.cluster.id = named
+	report := clusterReport{cluster: named, isEmbedded: response.Header.Get(storageHeader) == embedded}
+	if restore, err := strconv.ParseUint(response.Header.Get(restoreHeader), 10, 64); err == nil {
+		report.restore = &restore
 	}
-	err := c.cluster.mismatch(socketURL, clusterReport{named, response.Header.Get(storageHeader)})
+	if byURL := (map[string]clusterReport{socketURL: report}); !c.cluster.acceptsAny(byURL) {
+		return &Error{Code: "wrong_cluster", Message: c.cluster.doubt.Message, Retryable: true}
+	} else if response.StatusCode == http.StatusOK {
+		c.cluster.decide(byURL)
+	}
+	err := c.cluster.mismatch(socketURL, report)
 	if err != nil {
 		err.Code = "wrong_cluster"
 		c.turn(socketURL)
@@ -192,8 +200,12 @@ func (c *connection) sendHTTP(ctx context.Context, k *httpCall, socketURL string
 	if err != nil {
 		return nil, brokenError(server, err)
 	}
-	if id := c.knownCluster(); id != "" {
+	id, restore := c.knownCluster()
+	if id != "" {
 		header.Set(clusterHeader, id)
+	}
+	if restore > 0 {
+		header.Set(restoreHeader, strconv.FormatUint(restore, 10))
 	}
 	a := &httpAttempt{httpCall: k, conn: c, client: c.httpClient(dialerOf(ip)), socketURL: socketURL, header: header}
 	if k.forced == "" {

@@ -18,11 +18,11 @@ import (
 type link struct {
 	url    string
 	socket *websocket.Conn
-	// These are set by the response to the first ping. An older server names no cluster.
+	// These are set by the response to the first ping.
 	clusterReport
 	openedAt time.Time
 	region   string
-	load     *int // the server's other sockets; nil if it is too old to tell
+	load     int // the server's other sockets
 	// close makes read and write return, and does not block.
 	close context.CancelFunc
 
@@ -41,31 +41,33 @@ func openLink(ctx context.Context, s *settings, url string) (*link, *Error) {
 	l := &link{url: url, socket: socket, hasUnsent: make(chan struct{}, 1)}
 	if err := l.greet(ctx); err != nil {
 		socket.CloseNow()
-		return nil, brokenError(url, err)
+		return nil, err
 	}
 	return l, nil
 }
 
-func (l *link) greet(ctx context.Context) error {
+func (l *link) greet(ctx context.Context) *Error {
 	if err := l.writeFrame(ctx, []request{ping}); err != nil {
-		return err
+		return brokenError(l.url, err)
 	}
 	messages, err := l.readFrame(ctx)
-	if err != nil {
-		return err
+	switch {
+	case err != nil:
+		return brokenError(l.url, err)
+	case len(messages) == 0 || messages[0].Status == 0:
+		return brokenError(l.url, errors.New("it does not speak Holdfast's protocol"))
+	case messages[0].Code != "":
+		return errorOf(messages[0])
+	case messages[0].Cluster == "":
+		return tooOld("this client")
 	}
-	if len(messages) == 0 || messages[0].Status == 0 {
-		return errors.New("it does not speak Holdfast's protocol")
-	}
-	l.clusterReport, l.openedAt = clusterReport{messages[0].Cluster, messages[0].Storage}, time.Now()
+	l.clusterReport, l.openedAt = clusterReport{messages[0].Cluster, messages[0].Storage == embedded, messages[0].Restore}, time.Now()
 	l.region, l.load = messages[0].Region, messages[0].Load
 	return nil
 }
 
 // send queues a request. Requests that queue up while a frame is written share the next ones.
 func (l *link) send(r request) {
-	protocol := l.socket.Subprotocol()
-	r.SentOnce = r.SentOnce && (protocol == protocolV13 || protocol == protocolV12 || protocol == protocolV11)
 	l.mu.Lock()
 	l.unsent.add(r)
 	l.mu.Unlock()

@@ -22,7 +22,7 @@ type Lock struct {
 	renewUntil   time.Time // the end of MaxHold; zero: none
 	hasLockDelay bool
 	wasSentOnce  bool        // no copy of the acquire can still arrive
-	isInUse      atomic.Bool // the holder has checked for a loss, so Close waits for it
+	isInUse      atomic.Bool // the holder has checked for a loss, so Close does not release it
 
 	// These are guarded by the connection's mutex.
 	ttl            time.Duration
@@ -35,8 +35,8 @@ type Lock struct {
 	changes        []*change // the first is open
 	failure        *Error    // of the last renewal
 	ended          string    // the reason; empty while the lock is held
+	isStopped      bool      // it is no longer renewed. After Close, that can come later than ended
 	isReleaseSent  bool
-	isKeepOpen     bool
 	members        *members      // nil unless this is a session
 	followsSession bool          // it has its session's deadline
 	inSession      *list.Element // in one of its session's two lists
@@ -101,7 +101,7 @@ func (l *Lock) Release(ctx context.Context) error {
 // Keep is like [Lock.Release], but leaves the lock held for 1 s to 24 h from now, so that nobody repeats
 // the work. The process may exit meanwhile, and a deferred Release does nothing. With 0 it releases.
 //
-// It also works during the grace period of [Client.Close], although the lock has signalled its loss.
+// It also works after [Client.Close] while the lock is in use, although the lock has signalled its loss.
 // If no response comes, the lock may end with its old TTL. A lock in a session can't be kept.
 func (l *Lock) Keep(ctx context.Context, keep time.Duration) error {
 	if err := l.checkKeep(keep); err != nil {
@@ -168,7 +168,7 @@ func (l *Lock) beginRelease(keep time.Duration) <-chan *Error {
 	conn.mu.Lock()
 	defer conn.mu.Unlock()
 	now := time.Now()
-	if l.check(now) == 0 && (keep == 0 || !l.isInGrace()) {
+	if l.timeToKeep(now) == 0 {
 		l.discard()
 		if l.isLost() {
 			result <- lostError(l.name, l.ended, l.failure)
@@ -177,12 +177,13 @@ func (l *Lock) beginRelease(keep time.Duration) <-chan *Error {
 		return result
 	}
 	l.end("released")
-	l.isReleaseSent, l.isKeepOpen = true, keep > 0
+	l.isReleaseSent = true
 	k := &call{request: releaseOf(l.name, l.token), giveUpAt: now.Add(conn.timeout), isFinal: true}
 	k.SentOnce = l.wasSentOnce
 	if keep > 0 {
 		k.request = l.renewRequest()
 		k.TTLMs = keep.Milliseconds()
+		l.client.finishing++
 	}
 	k.done = func(m *message, err *Error) {
 		if err == nil && m.Code != "" && !m.isGone() {
@@ -196,11 +197,15 @@ func (l *Lock) beginRelease(keep time.Duration) <-chan *Error {
 			l.ended = m.Code
 			err = lostError(l.name, l.ended, nil)
 		}
-		if err == nil {
+		if keep > 0 {
+			l.client.finishing--
+		}
+		if keep > 0 && err == nil {
 			// A keep proves that the lock held while the client was closing.
 			l.ended = "released"
+		} else if keep == 0 && l.ended == "closed" {
+			err = lostError(l.name, l.ended, nil)
 		}
-		l.isKeepOpen = false
 		result <- err
 	}
 	conn.submit(k, 0)

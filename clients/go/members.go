@@ -34,6 +34,8 @@ func (m *members) remove(l *Lock) {
 	delete(m.recent, l)
 }
 
+func (m *members) isEmpty() bool { return m.withEvents.Len()+m.toVerify.Len() == 0 }
+
 func (m *members) end(reason string) {
 	for _, locks := range []*list.List{&m.withEvents, &m.toVerify} {
 		for locks.Len() > 0 {
@@ -58,7 +60,7 @@ func (m *members) keptAlive(sentAt, now time.Time) {
 	m.recent = map[*Lock]bool{}
 	for l := range recent {
 		switch {
-		case l.check(now) == 0:
+		case l.timeToKeep(now) == 0:
 		case sentAt.After(l.grantedAt):
 			l.followsSession = true
 			l.client.expiries.remove(&l.expiry)

@@ -181,7 +181,7 @@ func (f *firing) acquireUnlessDone(ctx context.Context) (*Lock, error) {
 func (f *firing) recordSuccess(lock *Lock) error {
 	conn := f.client.conn
 	return f.client.await(context.Background(), func(finish func(*Error)) {
-		if lock.check(time.Now()) == 0 && !lock.isInGrace() {
+		if lock.timeToKeep(time.Now()) == 0 {
 			finish(lostError(lock.name, lock.ended, lock.failure))
 			return
 		}

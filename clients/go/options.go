@@ -144,10 +144,6 @@ func (p params) resolve(options []AcquireOption) (params, error) {
 		return p, badRequest("Permits must be at most the limit %d, not %d", p.Limit, p.Permits)
 	}
 	p.Mode = "semaphore"
-	if p.Permits == 1 {
-		// Servers before 0.3.0 reject the field.
-		p.Permits = 0
-	}
 	return p, nil
 }
 

@@ -43,7 +43,7 @@ func TestOptionsAreSentInMilliseconds(t *testing.T) {
 	sent.ID, sent.LockToken = 0, ""
 	text, _ := json.Marshal(sent)
 	equal(t, string(text), `{"id":0,"op":"acquire","name":"a","ttlMs":60000,"waitMs":300000,"lockDelayMs":1000,`+
-		`"mode":"semaphore","limit":3,"owner":"me","metadata":{"n":1}}`)
+		`"mode":"semaphore","limit":3,"permits":1,"owner":"me","metadata":{"n":1}}`)
 	mustLock(t, acquireLater(background, client, Semaphore(3), Permits(2)))
 	equal(t, s.next("acquire").Permits, 2)
 }

@@ -8,13 +8,8 @@ import (
 	"time"
 )
 
-// The client prefers the newest version. v1.1 adds sentOnce, v1.2 the cluster's id, and v1.3 moves.
-const (
-	protocolV1  = "holdfast.v1.json"
-	protocolV11 = "holdfast.v1.1.json"
-	protocolV12 = "holdfast.v1.2.json"
-	protocolV13 = "holdfast.v1.3.json"
-)
+// A server that knows only the second protocol names no cluster, which shows that it is too old.
+var protocols = []string{"holdfast.v1.3.json", "holdfast.v1.json"}
 
 // request is a request of the JSON protocol.
 type request struct {
@@ -58,11 +53,12 @@ type message struct {
 	Event  string `json:"event"`
 	Name   string `json:"name"`
 
-	Cluster string `json:"cluster"`
-	Storage string `json:"storage"`
-	Region  string `json:"region"`
-	Load    *int   `json:"load"`
-	Below   int    `json:"below"`
+	Cluster string  `json:"cluster"`
+	Storage string  `json:"storage"`
+	Restore *uint64 `json:"restore"`
+	Region  string  `json:"region"`
+	Load    int     `json:"load"`
+	Below   int     `json:"below"`
 
 	LockToken    string `json:"lockToken"`
 	FencingToken uint64 `json:"fencingToken"`

@@ -91,9 +91,17 @@ func (l *Lock) timeLeft(now time.Time) time.Duration {
 	return timeLeft(l.deadline, now)
 }
 
-// check ends the lock if its deadline has passed, and returns the time left.
+// check ends the lock if its deadline has passed, and returns for how long the holder may trust it.
 func (l *Lock) check(now time.Time) time.Duration {
-	if left := l.timeLeft(now); l.ended == "" && left > 0 {
+	if left := l.timeToKeep(now); l.ended == "" {
+		return left
+	}
+	return 0
+}
+
+// timeToKeep is like check, but goes on after Close has told the holder to stop.
+func (l *Lock) timeToKeep(now time.Time) time.Duration {
+	if left := l.timeLeft(now); !l.isStopped && left > 0 {
 		return left
 	}
 	l.end("expired")
@@ -104,22 +112,18 @@ func (l *Lock) isLost() bool {
 	return l.ended != "" && l.ended != "released" && l.ended != "detached"
 }
 
-func (l *Lock) end(reason string) {
+// signal tells the holder why the lock is over.
+func (l *Lock) signal(reason string) {
 	if l.ended != "" {
 		return
 	}
 	l.ended = reason
-	delete(l.client.held, l.token)
-	l.client.expiries.remove(&l.expiry)
-	l.client.renewals.remove(&l.nextRenewal)
-	if l.failure == nil && l.renewal != nil {
+	if reason != "expired" {
+		l.failure = nil
+	} else if l.failure == nil && l.renewal != nil {
 		l.failure = l.client.conn.timeoutOf(l.renewal)
 	} else if l.failure == nil && len(l.changes) > 0 {
 		l.failure = l.client.conn.timeoutOf(&l.changes[0].call)
-	}
-	l.forgetRenewal()
-	if reason != "expired" {
-		l.failure = nil
 	}
 	l.failChanges()
 	if l.isLost() {
@@ -128,17 +132,26 @@ func (l *Lock) end(reason string) {
 		l.cancel(nil)
 	}
 	l.inGroup.update()
+}
+
+// end also stops the renewals.
+func (l *Lock) end(reason string) {
+	if l.isStopped {
+		return
+	}
+	l.isStopped = true
+	delete(l.client.held, l.token)
+	l.client.expiries.remove(&l.expiry)
+	l.client.renewals.remove(&l.nextRenewal)
+	l.signal(reason)
+	l.forgetRenewal()
 	if l.session != nil {
 		delete(l.client.bound, l.token)
 		l.session.members.remove(l)
 	}
-	if l.members == nil {
-		return
+	if l.members != nil {
+		l.members.end("session_ended")
 	}
-	if reason != "closed" {
-		reason = "session_ended"
-	}
-	l.members.end(reason)
 }
 
 // discard releases in the background. The service may keep a claim for longer than it was trusted.
@@ -171,8 +184,8 @@ func (l *Lock) renewsItself(now time.Time) bool {
 
 // renewItself does nothing while an automatic renewal is open, whose end schedules the next.
 func (l *Lock) renewItself(now time.Time) {
-	if l.check(now) > 0 && l.renewal == nil && l.renewsItself(now) {
-		l.renewal = &call{request: l.renewRequest(), giveUpAt: l.deadline, done: l.renewedItself}
+	if l.timeToKeep(now) > 0 && l.renewal == nil && l.renewsItself(now) {
+		l.renewal = &call{request: l.renewRequest(), giveUpAt: l.deadline, isFinal: true, done: l.renewedItself}
 		l.client.conn.submit(l.renewal, 0)
 	}
 }
@@ -188,7 +201,7 @@ func (l *Lock) renewedItself(m *message, err *Error) {
 	l.renewed(l.renewal, m, err)
 	l.renewal = nil
 	now := time.Now()
-	if left := l.check(now); left > 0 && l.failure != nil {
+	if left := l.timeToKeep(now); left > 0 && l.failure != nil {
 		// The claim may still hold, so it is tried again until the deadline.
 		l.renewAt(now.Add(max(retryMin, left/3)))
 	}
@@ -197,7 +210,7 @@ func (l *Lock) renewedItself(m *message, err *Error) {
 func (l *Lock) renewed(k *call, m *message, err *Error) {
 	now := time.Now()
 	switch {
-	case l.check(now) == 0:
+	case l.timeToKeep(now) == 0:
 		// A response after the deadline does not revive the lock.
 	case err != nil:
 		l.failure = err

@@ -26,9 +26,12 @@ type fields = map[string]any
 
 // service is a server whose responses a test decides. The suite in test/clients uses real servers.
 type service struct {
-	t        *testing.T
-	url      string
-	cluster  string // what a ping's response names
+	t   *testing.T
+	url string
+	// What a ping's response names.
+	cluster, storage string
+	restore          uint64
+
 	manual   []string
 	requests map[string]chan received
 	// handshake may respond instead of the WebSocket, and then returns true.
@@ -42,7 +45,7 @@ type received struct {
 
 // newService grants everything, except the manual ops.
 func newService(t *testing.T, manual ...string) *service {
-	s := &service{t: t, manual: manual, requests: map[string]chan received{}}
+	s := &service{t: t, cluster: "cccccccccccccccc", storage: "etcd", manual: manual, requests: map[string]chan received{}}
 	for _, op := range []string{"acquire", "renew", "release", "watch", "unwatch", "ping", "session.open", "session.keepalive", "session.end", "verify", "get"} {
 		s.requests[op] = make(chan received, 10_000)
 	}
@@ -70,7 +73,7 @@ func (s *service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			r := received{one, socket}
 			s.requests[r.Op] <- r
 			if !slices.Contains(s.manual, r.Op) {
-				r.grant(fields{"cluster": s.cluster})
+				r.grant(fields{"cluster": s.cluster, "storage": s.storage, "restore": s.restore})
 			}
 		}
 	}
@@ -91,7 +94,7 @@ func (s *service) client(options ...Option) *Client {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	s.t.Cleanup(func() { client.Shutdown(Grace(0)) })
+	s.t.Cleanup(func() { client.Shutdown(LeaveLocks()) })
 	return client
 }
 

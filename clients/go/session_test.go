@@ -40,3 +40,39 @@ func TestAForcedReleaseEndsOnlyItsOwnLock(t *testing.T) {
 	is(t, locks[1].Err(), nil)
 	is(t, session.Err(), nil)
 }
+
+func TestALockInUseAndItsSessionOutlastClose(t *testing.T) {
+	t.Parallel()
+	s := newService(t)
+	client := s.client(WithDefaults(TTL(3 * time.Second)))
+	_, locks := sessionWith(t, client, nil, nil)
+	work := locks[0].Context()
+	client.Shutdown(Grace(0))
+	await(t, work.Done())
+	equal(t, s.next("release").Name, "b")
+	s.next("acquire").socket.CloseNow()
+	for range len(s.requests["session.keepalive"]) + 2 {
+		s.next("session.keepalive")
+	}
+	for len(s.requests["release"]) > 0 {
+		equal(t, s.next("release").Name, "b")
+	}
+	equal(t, len(s.requests["session.end"]), 0)
+	is(t, locks[0].Release(background), ErrLockLost)
+	equal(t, len(s.requests["release"]), 1)
+	s.next("session.end")
+	await(t, client.conn.ctx.Done())
+}
+
+func TestASessionInUseKeepsAllItsLocksAfterClose(t *testing.T) {
+	t.Parallel()
+	s := newService(t)
+	client := s.client(WithDefaults(TTL(3 * time.Second)))
+	session, _ := sessionWith(t, client, []AcquireOption{LockDelay(time.Minute)})
+	is(t, session.Err(), nil)
+	client.Shutdown(Grace(0))
+	s.next("session.keepalive")
+	equal(t, len(s.requests["release"])+len(s.requests["session.end"]), 0)
+	is(t, session.End(background), ErrLockLost)
+	equal(t, len(s.requests["session.end"]), 1)
+}

@@ -50,8 +50,9 @@ class Service:
     """Grants everything, except the ops in `manual`. `next` returns the requests of an op in order."""
 
     def __init__(self) -> None:
-        self.protocol = "holdfast.v1.json"
-        self.cluster: str | None = None
+        self.cluster = "c" * 16
+        self.storage = "etcd"
+        self.restore = 0
         self.load = 0
         self.manual: set[str] = set()
         self.on_handshake: Callable[[ServerConnection, Handshake], Response | None] = lambda *_: None
@@ -64,7 +65,7 @@ class Service:
             "127.0.0.1",
             0,
             process_request=self._handshake,
-            select_subprotocol=lambda *_: Subprotocol(self.protocol),
+            select_subprotocol=lambda *_: Subprotocol("holdfast.v1.3.json"),
         )
         self.url = f"http://127.0.0.1:{self._server.socket.getsockname()[1]}"
 
@@ -98,7 +99,13 @@ class Service:
                     if request["op"] in GRANTED:
                         request.grant(200 if request["op"] in ("renew", "session.keepalive") else 201)
                     else:
-                        request.respond(200, cluster=self.cluster, load=self.load)
+                        request.respond(
+                            200,
+                            cluster=self.cluster,
+                            storage=self.storage,
+                            restore=self.restore,
+                            load=self.load,
+                        )
         self.sockets.discard(socket)
 
 

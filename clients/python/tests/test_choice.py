@@ -4,15 +4,15 @@ from types import SimpleNamespace
 from typing import cast
 
 import pytest
-from scripted import Service, until
+from scripted import PATIENCE, Service, in_background, until
 
-from holdfast import Holdfast, _dialer, _limits
-from holdfast._choice import Candidate, choice_at, choose, commonest_cluster, least_loaded
+from holdfast import Holdfast, HoldfastError, UnavailableError, _dialer, _limits
+from holdfast._choice import Candidate, choice_at, choose, least_loaded
 from holdfast._link import Address, Link
 
 
 def candidate(url: str, opened_at: float, cluster: str = "own", left_at: float | None = None) -> Candidate:
-    link = SimpleNamespace(url=url, opened_at=opened_at, cluster=cluster, rank=0)
+    link = SimpleNamespace(url=url, opened_at=opened_at, cluster=cluster)
     return Candidate(cast(Link, link), left_at)
 
 
@@ -20,10 +20,64 @@ def test_a_new_client_waits_for_a_majority() -> None:
     stray, first, second = candidate("a", 0, "other"), candidate("b", 0.05), candidate("c", 0.06)
     assert choice_at([stray], 3) == choice_at([stray, first], 3) == _limits.VOTE
     assert choice_at([stray, first, second], 3) == choice_at([stray], 0) == _limits.NEAR
-    assert commonest_cluster([stray, first, second])[0] == "own"
-    assert commonest_cluster([first, stray])[0] == "own"
-    stray.link.rank = -1
-    assert commonest_cluster([stray, first])[0] == "own"
+
+
+def test_a_cluster_on_etcd_wins_against_embedded_ones(service: Service) -> None:
+    with Service() as stray:
+        stray.cluster, stray.storage = "b" * 16, "embedded"
+        # The server on etcd responds only after the other has had a second try.
+        service.on_handshake = lambda *_: until(lambda: stray.requests["ping"].qsize() > 2)
+        with Holdfast([stray.url, f"{stray.url}/again", service.url], timeout=60) as client:
+            client.acquire("a").release()
+        assert not stray.tokens_of("acquire")
+
+
+@pytest.mark.parametrize("other", ["down", "another cluster"])
+def test_an_embedded_cluster_needs_all_addresses(service: Service, other: str) -> None:
+    with Service() as second:
+        service.storage = second.storage = "embedded"
+        second.cluster = "b" * 16
+        if other == "down":
+            second.on_handshake = lambda socket, _: socket.respond(502, "")
+        urls = [service.url, second.url]
+        with Holdfast(urls, timeout=0.5) as client:
+
+            def names_the_option() -> bool:
+                with pytest.raises(UnavailableError) as caught:
+                    client.acquire("a")
+                return "set clusterId (cluster_id)" in str(caught.value)
+
+            until(names_the_option)
+        with Holdfast(urls, cluster_id=service.cluster, timeout=60) as client:
+            client.acquire("a").release()
+        second.cluster, second.on_handshake = service.cluster, lambda *_: None
+        with Holdfast(urls, timeout=60) as client:
+            client.acquire("a").release()
+
+
+def test_an_older_copy_is_never_used_again(service: Service, caplog: pytest.LogCaptureFixture) -> None:
+    with Service() as old:
+        service.storage = old.storage = "embedded"
+        service.restore = 1_799_000_000_000_000
+        with Holdfast([old.url, service.url], timeout=60) as client:
+            client.acquire("a").release()
+            service.on_handshake = lambda socket, _: socket.respond(502, "")
+            service.next("acquire").socket.close()
+            acquiring = in_background(lambda: client.acquire("a"))
+            until(lambda: old.requests["ping"].qsize() > 2)
+            service.on_handshake = lambda *_: None
+            acquiring.result(PATIENCE)
+        assert not old.tokens_of("acquire")
+        assert "leads to an older copy" in caplog.text
+
+
+def test_a_server_that_names_no_cluster_is_too_old(client: Holdfast, service: Service) -> None:
+    service.manual = {"ping"}
+    acquiring = in_background(lambda: client.acquire("a"))
+    service.next("ping").respond(200)
+    with pytest.raises(HoldfastError, match="too old for this client") as caught:
+        acquiring.result(PATIENCE)
+    assert caught.value.code == "server_too_old"
 
 
 def test_a_server_that_could_not_serve_is_the_last_choice() -> None:

@@ -60,6 +60,7 @@ def test_options_are_sent_in_milliseconds(client: Holdfast, service: Service) ->
         "lockDelayMs": 1_500,
         "mode": "semaphore",
         "limit": 3,
+        "permits": 1,
         "metadata": {"n": 1},
     }
     client.acquire("a", limit=3, permits=2)

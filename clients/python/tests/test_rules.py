@@ -192,11 +192,10 @@ def test_watches_of_one_name_share_the_subscription(client: Holdfast, service: S
     assert service.next("unwatch")["name"] == "a"
 
 
-@pytest.mark.parametrize("case", ["once", "resent", "status 200", "session", "adopted", "older server"])
+@pytest.mark.parametrize("case", ["once", "resent", "status 200", "session", "adopted"])
 def test_a_release_says_whether_its_acquire_was_sent_once(
     client: Holdfast, service: Service, case: str
 ) -> None:
-    service.protocol = "holdfast.v1.json" if case == "older server" else "holdfast.v1.1.json"
     service.manual = {"acquire", "release"}
     source = client.session() if case == "session" else client
     acquiring = in_background(lambda: source.acquire("a", wait=5))
@@ -207,9 +206,7 @@ def test_a_release_says_whether_its_acquire_was_sent_once(
     in_background((client.adopt(lock.detach()) if case == "adopted" else lock).release)
     release = service.next("release")
     assert release.get("sentOnce") is (True if case == "once" else None)
-    service.protocol, service.manual = "holdfast.v1.json", set()
-    release.socket.close()
-    assert "sentOnce" not in service.next("release")
+    release.respond(204)
 
 
 @pytest.mark.parametrize("first_copy", ["responded", "resent", "failed"])

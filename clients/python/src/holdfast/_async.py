@@ -459,7 +459,9 @@ class AsyncHoldfast(_Locks, BaseClient):
     async def close(self, *, release: bool = True, grace: Seconds | None = None) -> None:
         """Fails open calls, signals the loss of all locks, waits for their holders, and disconnects.
 
-        release: whether locks that are still held after the wait are released, or left to expire.
+        A lock that is still in use then is renewed until its holder releases it, or the process exits.
+
+        release: if False, all locks that are still held after the wait are left to expire instead.
         grace: the longest wait. By default 2 seconds for locks in use, and 0 without `release`.
         """
         for operation in self._close(release, grace):

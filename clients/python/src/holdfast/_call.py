@@ -43,8 +43,6 @@ class Call(Pending[Outcome]):
     is_explicit = False
     # Whether it records that work is done. A closing client still sends it.
     is_final = False
-    # For a release: whether it may have the option `sentOnce`.
-    was_acquire_sent_once = False
     # For an acquire: whether it is one of many of a group, which slows down by itself if it is throttled.
     is_pipelined = False
     # For an acquire: these get the event `queued` or the final response, or None if it ends without either.

@@ -24,15 +24,8 @@ def choice_at(candidates: list[Candidate], voters: int) -> float:
     """
     first = min(link.opened_at for link, _ in candidates)
     near_at = min(_earliest_welcome(candidates) + limits.NEAR, first + limits.AVOID)
-    is_undecided = 2 * commonest_cluster(candidates)[1] <= voters
+    is_undecided = 2 * max(Counter(link.cluster for link, _ in candidates).values()) <= voters
     return max(near_at, first + limits.VOTE) if voters and is_undecided else near_at
-
-
-def commonest_cluster(candidates: list[Candidate]) -> tuple[str | None, int]:
-    """Returns its id and votes. A tie goes to a cluster on etcd, and then to the earliest URL."""
-    links = sorted((link for link, _ in candidates), key=lambda link: -link.rank)
-    votes = Counter(link.cluster for link in links if link.cluster)
-    return votes.most_common(1)[0] if votes else (None, len(candidates))
 
 
 def choose(candidates: list[Candidate], preferred_url: str) -> Link:

@@ -69,7 +69,7 @@ class Claim:
     is_observed = False
     # Whether the holder is done with the claim, even if it was lost before.
     is_left = False
-    # A closing client goes on renewing a claim while its holder stops.
+    # A closed client goes on renewing a claim until its holder has stopped.
     is_in_grace = False
     # For how long the service keeps the claim after the holder has left it.
     keep_ms = 0
@@ -346,8 +346,8 @@ class Claim:
         finish = self._keep if self.keep_ms > 0 else self.before_release
         if finish is not None and self._has_failed():
             finish = None
-        # Work that finishes while the client closes must not be repeated either.
-        is_held = self.ended == "released" or (finish is not None and self.is_in_grace)
+        # Work that finishes after a close is released, kept or recorded like any other.
+        is_held = self.ended == "released" or self.is_in_grace
         if not is_held or self._is_release_sent:
             self.discard()
             return
@@ -362,7 +362,8 @@ class Claim:
             if self.keep_ms > 0:
                 return
         call = Call(self._request("release"), now() + self._connection.timeout)
-        call.was_acquire_sent_once = self._was_sent_once
+        if self._was_sent_once:
+            call.request["sentOnce"] = True
         try:
             response = await self._connection.ask(call)
             if "code" in response and response["code"] not in _GONE:

@@ -62,7 +62,9 @@ class Connection:
         self.is_closing = False
         self._settings = settings
         self._listener = listener
-        self._dialer = Dialer(runtime, settings, self._pause_max, self._report, self._start_over)
+        self._dialer = Dialer(
+            runtime, settings, self._pause_max, self._report, self._start_over, self._leave_older_copy
+        )
         self.cluster = self._dialer.cluster
         self._dialing: asyncio.Task[None] | None = None
         self._moving: asyncio.Task[None] | None = None
@@ -168,8 +170,6 @@ class Connection:
         call.sends += 1
         call.silent_for = 0.0
         request = {"id": call.id, **call.request}
-        if call.was_acquire_sent_once and self._link.has_sent_once:
-            request["sentOnce"] = True
         wait = call.wait_until - call.sent_at
         if wait > 0:
             request["waitMs"] = math.ceil(min(wait, limits.WAIT_MAX) * 1000)
@@ -181,7 +181,7 @@ class Connection:
 
     def timeout_of(self, call: Call) -> HoldfastError:
         """Explains why the call has no result."""
-        trouble, rejection = self._trouble, call.rejection
+        trouble, rejection = self.cluster.doubt or self._trouble, call.rejection
         message = str(trouble or "No response came in time")
         if rejection is None:
             return unavailable_error(message, trouble)
@@ -359,6 +359,11 @@ class Connection:
         self._close_links()
         self._listener.started_over()
 
+    def _leave_older_copy(self) -> None:
+        if (link := self._link) is not None and (error := self.cluster.mismatch(link)):
+            link.close()
+            self._disconnected(link, error)
+
     def _close_replaced(self, link: Link, successor: Link) -> None:
         has_waits = self._flow_control.backlog or any(call.is_rejoining() for call in self._calls.waits)
         if has_waits and successor is self._link:
@@ -519,14 +524,17 @@ class Connection:
             if self._is_too_late(call):
                 self.finish(call, ClosedError())
 
-    async def close(self) -> None:
-        """Closes when the releases have their responses, or after a short time."""
+    async def flush(self) -> None:
+        """Returns when the releases have their responses, or after a short time."""
         give_up_at = now() + limits.FINISH
         while True:
             # Calls that other threads have just made need a turn of the loop to arrive.
             await asyncio.sleep(limits.POLL)
             if not self._open or now() >= give_up_at:
-                break
+                return
+
+    async def close(self) -> None:
+        await self.flush()
         self._is_closed = self._is_retired = True
         self._rest()
         for call in list(self._open.values()):

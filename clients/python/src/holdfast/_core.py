@@ -42,6 +42,7 @@ class Core:
         self._settings = settings
         self._tokens = _new_tokens()
         self._closing: asyncio.Task[None] | None = None
+        self._lingering: asyncio.Task[None] | None = None
         self._keeper: Keeper[Claim] = Keeper(self.connection)
         self._acquires = Acquires(self._keeper, self._tokens)
         self.watches = Watches(self.connection)
@@ -149,12 +150,32 @@ class Core:
             else:
                 awaited.pop()
         self.release_left()
+        needed = {claim for claim in claims if release and claim.is_in_grace and claim.is_in_use()}
+        # These sessions last only for as long as one of their locks is in use.
+        sessions = {claim.session for claim in needed if isinstance(claim, BoundClaim)} - needed
         for claim in claims:
+            if claim in needed or claim in sessions:
+                continue
             # The end of a session releases all its locks with one request, but starts their lock delays.
-            needs_release = not isinstance(claim, BoundClaim) or claim.has_lock_delay
-            if release and not claim.is_left and needs_release:
+            is_covered = (
+                isinstance(claim, BoundClaim) and not claim.has_lock_delay and claim.session not in sessions
+            )
+            if release and not claim.is_left and not is_covered:
                 claim.discard()
             claim.stop()
+        if needed or self._keeper.finishing:
+            self._lingering = self.runtime.spawn(self._linger(sessions))
+            await self.connection.flush()
+        else:
+            await self.connection.close()
+
+    async def _linger(self, sessions: set[SessionClaim]) -> None:
+        """Stays connected until the holders of the locks in use have released or lost them."""
+        while self._keeper.held or self._keeper.finishing:
+            await asyncio.sleep(limits.TICK)
+            for session in [session for session in sessions if not session.claims]:
+                sessions.remove(session)
+                session.discard()
         await self.connection.close()
 
     # ---- called by the connection

@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from functools import partial
 
 from . import _limits as limits
-from ._choice import Candidate, choice_at, choose, commonest_cluster, least_loaded
+from ._choice import Candidate, choice_at, choose, least_loaded
 from ._cluster import Cluster
 from ._errors import HoldfastError, UnavailableError
 from ._key import Key
@@ -49,8 +49,9 @@ class Dialer:
         pause_max: Callable[[], float],
         report: Callable[[HoldfastError], None],
         started_over: Callable[[], None],
+        restored: Callable[[], None],
     ) -> None:
-        self.cluster = Cluster(settings.cluster_id, runtime.log.warning)
+        self.cluster = Cluster(settings.urls, settings.cluster_id, runtime.log.warning, restored)
         self._runtime = runtime
         self._settings = settings
         self._pause_max = pause_max
@@ -99,7 +100,8 @@ class Dialer:
                     if not self._may_get_new_key(rejection, key_rejected_at):
                         raise rejection
                     key_rejected_at = key_rejected_at or now()
-            return self._choose(opened, preferred_url)
+            self._was_accepted = True
+            return opened.pop(choose(self._candidates(opened), preferred_url).url)
         finally:
             self.cluster.pause()
             self.draining_url = ""
@@ -181,10 +183,11 @@ class Dialer:
     ) -> None:
         """Waits until it is time to choose, the time is over, or all attempts in `begun` have failed."""
         until = now() + seconds
-        while now() < until and (opened or not begun or any(attempt in attempts for attempt in begun)):
+        has_choice = False
+        while now() < until and (has_choice or not begun or any(attempt in attempts for attempt in begun)):
             if not attempts:
                 await asyncio.sleep(until - now())
-                return
+                break
             done, _ = await asyncio.wait(attempts, timeout=until - now(), return_when=asyncio.FIRST_COMPLETED)
             for attempt in done:
                 del attempts[attempt]
@@ -199,22 +202,28 @@ class Dialer:
                 else:
                     if opened.setdefault(link.url, link) is not link:
                         link.close()
-            if opened:
+            if has_choice := bool(opened) and self.cluster.accepts_any(opened.values()):
                 voters = 0 if self.cluster.id else len(self._settings.urls)
                 is_complete = all(url in opened for url in attempts.values())
                 until = 0 if is_complete else choice_at(self._candidates(opened), voters)
+        self._close_unfit(opened, has_choice)
+
+    def _close_unfit(self, opened: dict[str, Link], has_choice: bool) -> None:
+        """Leaves only the links to the newest copy of the client's cluster."""
+        if has_choice:
+            self.cluster.decide(self._links_of(opened))
+        elif opened and self.cluster.doubt:
+            self._report(self.cluster.doubt)
+        for link in list(opened.values()):
+            if not has_choice or self.cluster.mismatch(link):
+                opened.pop(link.url).close()
+
+    def _links_of(self, opened: dict[str, Link]) -> list[Link]:
+        return [opened[url] for url in self._settings.urls if url in opened]
 
     def _candidates(self, opened: dict[str, Link]) -> list[Candidate]:
         left_at = self._left_at | {self.draining_url: now()}
-        return [Candidate(opened[url], left_at.get(url)) for url in self._settings.urls if url in opened]
-
-    def _choose(self, opened: dict[str, Link], preferred_url: str) -> Link:
-        cluster, candidates = self.cluster, self._candidates(opened)
-        cluster.id = cluster.id or commonest_cluster(candidates)[0]
-        cluster.found()
-        self._was_accepted = True
-        own = [candidate for candidate in candidates if not cluster.mismatch(candidate.link)]
-        return opened.pop(choose(own, preferred_url).url)
+        return [Candidate(link, left_at.get(link.url)) for link in self._links_of(opened)]
 
     def _rejection_of(self, begun: list[asyncio.Task[Link]]) -> HoldfastError | None:
         errors = [attempt.exception() for attempt in begun if attempt.done() and not attempt.cancelled()]

@@ -105,6 +105,12 @@ def ttl_pending(name: str, pending_ms: float) -> HoldfastError:
     return error_of({"code": "ttl_pending", "detail": f"{detail}, so it can't be extended beyond that"})
 
 
+def too_old(what: str) -> HoldfastError:
+    error = HoldfastError(f"The server is too old for {what}: upgrade it to 0.12.0 or later")
+    error.code = "server_too_old"
+    return error
+
+
 def unavailable_error(message: str, cause: BaseException | None) -> UnavailableError:
     error = UnavailableError(message)
     error.__cause__ = cause

@@ -150,6 +150,8 @@ class HttpCall:
         # Behind a load balancer, the request may reach another process than the link has.
         if cluster_id := self._connection.cluster.id:
             headers["Holdfast-Cluster"] = cluster_id
+        if restore := self._connection.cluster.restore:
+            headers["Holdfast-Restore"] = str(restore)
         try:
             with closing(http.client.HTTPConnection(url.netloc)) as server:
                 server.sock = socket.create_connection(link.address, limits.SILENCE)

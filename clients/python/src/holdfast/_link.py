@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import json
-import math
 import ssl
 from collections.abc import Callable
 from contextlib import suppress
@@ -18,7 +17,7 @@ from websockets.typing import Subprotocol
 from websockets.uri import parse_uri
 
 from . import _limits as limits
-from ._errors import HoldfastError, problem_of, unavailable_error
+from ._errors import HoldfastError, error_of, problem_of, too_old, unavailable_error
 from ._loop import now
 from ._outbox import Outbox
 from ._runtime import Runtime
@@ -32,22 +31,19 @@ PING: Message = {"id": 0, "op": "ping"}
 
 _encode = json.JSONEncoder(separators=(",", ":"), check_circular=False).encode
 _decode = json.JSONDecoder().raw_decode
-# v1.1 adds the option `sentOnce` of a release, and in v1.2 the response to a ping names the cluster.
-# v1.3 adds the server's load and region to that response, and the event `move`.
-_PROTOCOLS = [Subprotocol(f"holdfast.{version}.json") for version in ("v1.3", "v1.2", "v1.1", "v1")]
-# A client never starts over with a cluster of a lower rank: a server with embedded shards at the address
-# of a cluster on etcd has only lost its settings. An older server, which does not tell, has the rank 0.
-_RANKS = {"embedded": -1, "etcd": 1}
+# A server that knows only the second names no cluster, which shows that it is too old.
+_PROTOCOLS = [Subprotocol("holdfast.v1.3.json"), Subprotocol("holdfast.v1.json")]
 
 
 class Link:
-    # These are set by the response to the first ping. An older server names no cluster.
-    cluster: str | None = None
-    rank = 0
-    load: float = math.inf
-    region: str | None = None
-    opened_at = 0.0
-    has_sent_once = False
+    # These are set by the response to the first ping.
+    cluster: str
+    is_embedded: bool
+    # It rises with each restore of the cluster. None if the server does not tell.
+    restore: int | None
+    load: int
+    region: str | None
+    opened_at: float
 
     def __init__(self, runtime: Runtime, url: str, address: Address, socket: Socket) -> None:
         self.url = url
@@ -82,15 +78,16 @@ class Link:
             response = json.loads(welcome)
             if "status" not in response:
                 raise ValueError("it does not speak Holdfast's protocol")
-            link.cluster, link.opened_at = response.get("cluster"), now()
-            link.rank = _RANKS.get(response.get("storage"), 0)
-            link.load, link.region = response.get("load", math.inf), response.get("region")
-            link.has_sent_once = protocol.subprotocol in _PROTOCOLS[:-1]
+            if "cluster" not in response:
+                raise error_of(response) if "code" in response else too_old("this client")
+            link.cluster, link.is_embedded = response["cluster"], response["storage"] == "embedded"
+            link.restore = response.get("restore", 0 if link.is_embedded else None)
+            link.load, link.region, link.opened_at = response["load"], response.get("region"), now()
         except InvalidStatus as error:
             raise problem_of(url, error.response.status_code, error.response.body) from None
         except BaseException as error:
             link.close()
-            if isinstance(error, Exception):
+            if isinstance(error, Exception) and not isinstance(error, HoldfastError):
                 raise _broken(url, error) from error
             raise
         return link

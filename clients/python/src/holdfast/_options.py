@@ -122,8 +122,7 @@ def _mode_of(options: LockOptions) -> Message:
         raise BadRequestError("a lock is either shared or a semaphore with a limit")
     limit = integer_of("limit", options["limit"], limits.SEMAPHORE_LIMIT_MAX)
     permits = integer_of("permits", options.get("permits", 1), limit)
-    # Servers before 0.3.0 reject the field.
-    return {"mode": "semaphore", "limit": limit} | ({} if permits == 1 else {"permits": permits})
+    return {"mode": "semaphore", "limit": limit, "permits": permits}
 
 
 def _metadata_of(metadata: object) -> Any:

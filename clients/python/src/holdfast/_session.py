@@ -111,6 +111,9 @@ class BoundClaim(Claim):
     def linked(self) -> None:
         """The session verifies the claim."""
 
+    def is_in_use(self) -> bool:
+        return super().is_in_use() or self.session.is_in_use()
+
     def is_ending(self) -> bool:
         return bool(self.session._endings) or super().is_ending()
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any, TypedDict
 
-# A request, response or event of the protocol holdfast.v1.json.
+# A request, response or event of the JSON protocol.
 Message = dict[str, Any]
 
 
