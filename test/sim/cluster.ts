@@ -152,8 +152,10 @@ export class Cluster {
   /** The store that has lost everything. */
   lost: ModelStore | undefined;
   restored: RestoredStore | undefined;
-  /** Share of the new processes that read only older formats. */
-  olderShare = 0;
+  /** Share of the new processes that have --allow-rollback. */
+  rollbackShare = 0;
+  /** Whether a new process finds the upgrade final. */
+  private isFinal = true;
   readonly events: EventRecord[] = [];
   /** Closed connections of clients, and when they closed. `killedAt` has only those whose process is dead. */
   readonly closedAt = new Map<number, number>();
@@ -207,6 +209,12 @@ export class Cluster {
     this.targets = targetsOf(this.plan);
   }
 
+  /** Call this before `begin`. Each process then has to find out for itself when the upgrade is final. */
+  beginUpgrade(rollbackShare: number): void {
+    this.isFinal = false;
+    this.rollbackShare = rollbackShare;
+  }
+
   has(feature: Feature): boolean {
     return this.options.features?.includes(feature) ?? false;
   }
@@ -234,7 +242,7 @@ export class Cluster {
     random: Random,
   ): Promise<ClusterRecord> {
     const { places } = this;
-    const file = { slots: this.options.slots, shards };
+    const file = { slots: this.options.slots, shards, allowsRollback: !this.isFinal };
     const randomHex = (bytes: number): string => random.hex(bytes);
     if (places === undefined) return openCluster(stores, file, randomHex);
     // Every place is served in the first region.
@@ -353,7 +361,8 @@ export class Cluster {
       requestTimeoutMs: this.options.requestTimeoutMs,
       slowHop: this.options.slowHop,
       honestClocks: this.options.honestClocks,
-      isOlder: !isGateway && this.random.fork(`version of ${id}`).chance(this.olderShare),
+      isFinal: this.isFinal,
+      allowsRollback: this.random.fork(`version of ${id}`).chance(this.rollbackShare),
       positions: this.options.recordsPositions ? (this.positions[machine] ??= new Map()) : undefined,
       hasStandby: this.has('standby'),
       wrapsAround: this.has('wraparound'),
@@ -476,7 +485,6 @@ export class Cluster {
     }
     this.setStoreFaults({ ...CALM });
     this.clientNetwork = CALM_CLIENTS;
-    this.olderShare = 0;
     this.network.heal();
     for (const process of this.processes) {
       process.clock.go();

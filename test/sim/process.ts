@@ -42,6 +42,7 @@ import { Domain, type Scheduler } from './world/scheduler.ts';
 import { SimClock } from './world/sim-clock.ts';
 import type { ShardFollower, SlotOwner } from '../../src/worker/channel/ports.ts';
 import { UpgradeGate } from '../../src/platform/upgrade-gate.ts';
+import { Finalizer } from '../../src/cluster/admin/finalizer.ts';
 
 export interface ProcessOptions {
   readonly id: string;
@@ -67,8 +68,9 @@ export interface ProcessOptions {
   readonly slowHop: number;
   readonly honestClocks: boolean;
   readonly hasStandby: boolean;
-  /** Its terms say that they read only the formats of the first release. */
-  readonly isOlder: boolean;
+  /** Whether the upgrade is known to be final when the process starts. */
+  readonly isFinal: boolean;
+  readonly allowsRollback: boolean;
   /** The position files of its machine, by shard id. If undefined, no positions are recorded. */
   readonly positions: Map<string, ShardPosition> | undefined;
   /** Names may be given to new stores, so the position of a removed store must no longer be recorded. */
@@ -168,7 +170,23 @@ export class SimProcess implements Station {
     this.postShardsToAudit(shards);
     const { log } = this.front.core.settings;
     this.list.start({ prepare() {}, publish: (change) => this.changeShards(change), log });
+    if (!options.isFinal) this.startFinalizer();
     this.beat();
+  }
+
+  private startFinalizer(): void {
+    const { upgrade: gate, identity: process, clock, log } = this.front.core.settings;
+    const openStore = (shard: ShardSettings) =>
+      this.openConnection(this.storeAt(shard), 'finalizer', this.domain);
+    const finalizer = new Finalizer({
+      gate,
+      process,
+      shards: () => this.list.current,
+      openStore,
+      clock,
+      log,
+    });
+    this.inFront(0, `${this.id} starts its finalizer`, () => finalizer.start());
   }
 
   /** Takes the same steps as src/main.ts and src/worker/thread.ts. */
@@ -335,7 +353,6 @@ export class SimProcess implements Station {
     const { faults } = this.connections[0] ?? this.options;
     const connection = new ModelConnection(this.scheduler, random, store, name, host, faults);
     connection.isNear = this.options.places !== undefined;
-    connection.isOlder = this.options.isOlder;
     this.connections.push(connection);
     return connection;
   }
@@ -420,6 +437,7 @@ export class SimProcess implements Station {
         id: this.id,
         address: addressOf(this.machine),
         version: 'sim',
+        ...(this.options.allowsRollback && { allowsRollback: true }),
         ...(this.gateway && { isGateway: true }),
         ...(region !== undefined && { region }),
       },
@@ -427,7 +445,7 @@ export class SimProcess implements Station {
       callers,
       layout,
       shards: this.list,
-      upgrade: UpgradeGate.opened(),
+      upgrade: this.options.isFinal ? UpgradeGate.opened() : new UpgradeGate(),
       requestTimeoutMs,
       honestClocks,
       clock: this.clock.for(this.domain),

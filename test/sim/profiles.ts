@@ -134,8 +134,8 @@ export interface Profile {
   readonly hasSideLoad?: boolean;
   /** Limits the side load, and counts the usage of all clients. */
   readonly hasQuotas?: boolean;
-  /** Share of the processes that read only older formats. They are upgraded when the faults end. */
-  readonly olderShare?: number;
+  /** The upgrade is not final, and this share of the first processes keeps it so until they stop. */
+  readonly rollbackShare?: number;
 }
 
 const FLAKY_STORE: NetworkFaults = {
@@ -574,7 +574,7 @@ export const PROFILES = {
     clients: FLAKY_CLIENTS,
     peers: CALM_PEERS,
   },
-  /** Processes of two versions come and go. */
+  /** The upgrade becomes final while processes come and go. */
   upgrades: {
     faults: { stop: 3, join: 3, kill: 1, endLease: 1, reweigh: 3 },
     everyMs: 1_000,
@@ -582,7 +582,7 @@ export const PROFILES = {
     clients: CALM_CLIENTS,
     peers: CALM_PEERS,
     waits: 0.3,
-    olderShare: 0.4,
+    rollbackShare: 0.3,
   },
   /** Grants and expiries don't fit into their entries, while the slots change owners. */
   herd: {

@@ -37,7 +37,6 @@ import { type Evictions, type Faults, PROFILES, type Profile, type ProfileName }
 import { Random } from '../../harness/random.ts';
 import { Scheduler } from './world/scheduler.ts';
 import { checkStores } from './checks/store-audit.ts';
-import { checkFormats } from './checks/format-audit.ts';
 import { QUOTAS } from './actors/quota-probe.ts';
 import { checkNumbersRise } from './checks/restore-audit.ts';
 import { NAMES, WAIT_MS_MAX } from './actors/desired-state.ts';
@@ -97,6 +96,7 @@ const SERVED_MS = 1_500;
 const WELL_MS = 3_000;
 /** The time for a store that was lost or restored: the longest TTL, and several tries to repair it. */
 const REPLACED_MS = PIPED_TTL_MS_MAX + 30_000;
+const FINALIZED_MS = 30_000;
 /** The time to notice that the leader and the other publishers are dead, and to catch up. */
 const PUBLISHED_MS = 3 * LIMITS.publisherMs;
 /** How often to check whether a stopping process is gone. */
@@ -152,8 +152,9 @@ export async function run(seed: number, profileName?: ProfileName, chosen?: Feat
       profile.changesShards === true ||
       features.includes('shardChanges'),
   });
-  cluster.olderShare = profile.olderShare ?? 0;
+  if (profile.rollbackShare !== undefined) cluster.beginUpgrade(profile.rollbackShare);
   await cluster.begin();
+  cluster.rollbackShare = 0;
   watchEvictions(cluster, evictions === 'justified');
   const history = new History(cluster.closedAt, cluster.killedAt, cluster.events);
   const clients = load(cluster, random, profile, history);
@@ -197,7 +198,6 @@ function check(
     ...checkHistory(history, { honestClocks, requestTimeoutMs, wasRestored }),
     ...(honestClocks && cluster.hasAllData ? checkSessions(history) : []),
     ...(wasRestored ? checkNumbersRise(stores) : checkStores(stores, history, audit)),
-    ...(profile.olderShare === undefined ? [] : stores.flatMap(checkFormats)),
   ];
 }
 
@@ -228,10 +228,11 @@ async function live(
   cluster.heal();
   widenLimits();
   for (const [machine, process] of cluster.allMachines.entries()) {
-    if (process?.state === 'stopping' || process?.options.isOlder) cluster.kill(machine);
+    if (process?.state === 'stopping' || process?.options.allowsRollback) cluster.kill(machine);
     if (cluster.allMachines[machine] === undefined) cluster.start(machine);
   }
   await replaced(cluster);
+  await finalized(cluster);
   const wellFrom = scheduler.now + SETTLE_MS;
   await go(cluster, wellFrom + WELL_MS);
   for (const client of clients) client.stoppedAt = scheduler.now;
@@ -249,6 +250,15 @@ async function live(
   checkAtRest(cluster);
   checkGateways(cluster);
   return wellFrom;
+}
+
+/** Waits until every process knows that the upgrade is final. */
+async function finalized(cluster: Cluster): Promise<void> {
+  const { scheduler } = cluster;
+  const latest = scheduler.now + FINALIZED_MS;
+  const isFinal = () => cluster.allMachines.every((process) => process?.front.core.upgrade.isFinal ?? true);
+  while (!isFinal() && scheduler.now < latest) await go(cluster, scheduler.now + 500);
+  if (!isFinal()) cluster.violate('liveness', 'the upgrade is not final');
 }
 
 /** Waits until a store that was lost or restored is served again. */

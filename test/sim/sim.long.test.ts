@@ -37,9 +37,6 @@ it('a client that wrongly says "sent once" causes unused claims, which expire on
   expect(history.revived).toBeGreaterThan(0);
 });
 
-it('a wait with permits does not time out early when an older process joins', () =>
-  expectSeedsPass(7, 1, 'upgrades', NO_FEATURES));
-
 it('a shard can be added again while its removal is unfinished', () =>
   expectSeedsPass(6, 1, 'shards', NO_FEATURES));
 

@@ -2,18 +2,10 @@
  * Determines how long clients may still rely on the locks that a shard has lost, from the operator's
  * input or from the TTL records of the other shards (storage/slots/longest-ttl.ts).
  */
-import { eachEntry, type ShardStore } from '../../storage/store.ts';
-import {
-  decodeHalted,
-  decodeTermRecord,
-  HALTED_KEY,
-  TERM_PREFIX,
-  type TermRecord,
-} from '../../storage/slots/records.ts';
+import type { ShardStore } from '../../storage/store.ts';
+import { decodeHalted, HALTED_KEY } from '../../storage/slots/records.ts';
 import {
   changeTtlRecord,
-  hasOlderOwner,
-  recordsTtls,
   keptMsMax,
   mergeTtlRecords,
   promisedMs,
@@ -57,17 +49,9 @@ export async function waitForLocks(
     : { waitMs: notedMs, waitFrom: 'noted' };
 }
 
-/**
- * False if a version that doesn't record TTLs serves the shard, or owned slots there that have not been
- * taken over yet. Also false if the shard is itself an older copy that has not been accepted.
- */
+/** False if the shard is itself an older copy that has not been accepted. */
 async function isComplete(store: ShardStore): Promise<boolean> {
   const halted = await store.get(HALTED_KEY);
   const halt = halted && decodeHalted(halted.value);
-  if (halt !== undefined && (halt.waitMs ?? halt.emptyWaitMs) === undefined) return false;
-  const living = new Map<string, TermRecord>();
-  await eachEntry(store, TERM_PREFIX, {}, ({ key, value }) => {
-    living.set(key.slice(TERM_PREFIX.length), decodeTermRecord(value));
-  });
-  return [...living.values()].every(recordsTtls) && !(await hasOlderOwner(store, new Set(living.keys())));
+  return halt === undefined || (halt.waitMs ?? halt.emptyWaitMs) !== undefined;
 }

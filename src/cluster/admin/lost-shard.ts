@@ -14,10 +14,8 @@
 import type { Clock } from '../../platform/clock.ts';
 import type { Change, ShardStore } from '../../storage/store.ts';
 import { eachEntry } from '../../storage/store.ts';
-import { writableFormats } from '../../storage/slots/formats.ts';
 import { EMPTY, haltShard } from '../../storage/slots/halt.ts';
 import { requestGiveUp } from '../../storage/slots/lost-shard.ts';
-import { describeProcess, readProcesses } from '../../storage/slots/processes/running.ts';
 import {
   CLUSTER_KEY,
   type ClusterRecord,
@@ -98,11 +96,6 @@ async function checkOthers(others: readonly ShardStore[]): Promise<ClusterRecord
   for (const store of others) {
     if (!(await hasData(store))) throw new NotLost(`shard ${store.name} has lost its data, too`);
     records.push(decodeClusterRecord((await store.get(CLUSTER_KEY))!.value));
-    const old = (await readProcesses(store)).find((process) => writableFormats([process]).lost === 0);
-    if (old !== undefined)
-      throw new NotLost(
-        `${describeProcess(old)} has version ${old.version}, which can't recover lost shards: upgrade it first`,
-      );
   }
   if (records.length === 0) throw new NotLost('there is no other shard');
   return records;

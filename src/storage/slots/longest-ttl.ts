@@ -7,14 +7,13 @@
  *                                       ──► requests with such TTLs are let through
  *
  * So a process that finds a TTL as `notedMs` in any one shard can be sure that a second shard has it as
- * `askedMs`, and can accept that TTL even while all other shards are down. Older versions don't record
- * TTLs. `keptMs` is the time for which no such version has served the cluster.
+ * `askedMs`, and can accept that TTL even while all other shards are down. The records don't cover locks from
+ * before they were kept, as in the data of 0.1.0 or after a recovery. `keptMs` says how long ago that was.
  */
 import { Buffer } from 'node:buffer';
 import { LIMITS, ttlPadMs } from '../../platform/limits.ts';
-import { eachEntry, type ShardStore } from '../store.ts';
-import { writableFormats } from './formats.ts';
-import { decodeSlotRecord, journalKey, SLOT_PREFIX, type SlotRecord, type TermRecord } from './records.ts';
+import type { ShardStore } from '../store.ts';
+import { journalKey } from './records.ts';
 
 const TTL_RECORD_KEY = 'holdfast/longest-ttl';
 /**
@@ -26,11 +25,11 @@ const CLASS_FACTOR = 2;
 const SHARDS_THAT_KNOW = 2;
 
 export interface TtlRecord {
-  /** No process accepts a longer TTL, except for versions that don't record TTLs. */
+  /** No process accepts a longer TTL. */
   readonly askedMs: number;
   /** A second shard has at least this value as its `askedMs`. */
   readonly notedMs: number;
-  /** How long all processes have been recording TTLs without a gap, up to `keptMsMax()`. */
+  /** How long TTLs have been recorded without a gap, up to `keptMsMax()`. */
   readonly keptMs: number;
 }
 
@@ -46,7 +45,7 @@ export function untilFreeMs(ttlMs: number): number {
   return ttlMs + Math.ceil(ttlPadMs(ttlMs));
 }
 
-/** Upper bound on the lifetime of locks granted by versions that don't record TTLs. */
+/** Upper bound on the lifetime of locks whose TTLs were not recorded. */
 export function keptMsMax(): number {
   return untilFreeMs(LIMITS.ttlMsMax + LIMITS.lockDelayMsMax);
 }
@@ -193,54 +192,10 @@ function settleSome(needed: number, all: readonly Promise<unknown>[]): Promise<v
   });
 }
 
-// ---- which terms record TTLs
-
-export function recordsTtls(term: Pick<TermRecord, 'formats'>): boolean {
-  return writableFormats([term]).ttls > 0;
-}
-
 /**
- * Marks a new term as one that records TTLs, with an empty entry at seq 0 of its journal. The marker
- * outlives the term for as long as a slot record names the term.
+ * An empty entry at seq 0 of a new term's journal. Without it, 0.11.0 takes the term for one that recorded no TTLs,
+ * and waits a day in the next recovery.
  */
 export function putTtlMarker(term: string): { put: string; value: Uint8Array } {
   return { put: journalKey(term, 0), value: Uint8Array.of(1) };
-}
-
-/**
- * Returns the slot's last owner or designated owner, unless the slot record already shows that this term
- * recorded TTLs.
- */
-export function ownerToLookUp({ owner, next, notesTtls }: SlotRecord): string | undefined {
-  const last = owner ?? next ?? undefined;
-  return last === notesTtls ? undefined : last;
-}
-
-/**
- * Returns those of the ended `terms` that have no marker: either they didn't record TTLs, or their
- * journals are gone.
- */
-export async function withoutTtlRecords(store: ShardStore, terms: Iterable<string>): Promise<string[]> {
-  const all = [...terms];
-  const entries = await Promise.all(all.map((term) => store.get(journalKey(term, 0))));
-  return all.filter((_, i) => entries[i] === undefined);
-}
-
-/**
- * Whether any slot was last served by a version that doesn't record TTLs.
- * @param judged terms that have already been checked
- */
-export async function hasOlderOwner(store: ShardStore, judged: ReadonlySet<string>): Promise<boolean> {
-  for (let before: readonly string[] = []; ;) {
-    const owners = new Set<string>();
-    await eachEntry(store, SLOT_PREFIX, {}, ({ value }) => {
-      const last = ownerToLookUp(decodeSlotRecord(value));
-      if (last !== undefined && !judged.has(last)) owners.add(last);
-    });
-    const found = await withoutTtlRecords(store, owners);
-    // A marker may be missing only because the slots changed owner and the journal was deleted after the
-    // records were read. So a term counts only if two passes in a row find it.
-    if (found.length === 0 || found.some((term) => before.includes(term))) return found.length > 0;
-    before = found;
-  }
 }

@@ -23,11 +23,10 @@ export interface Candidate {
 
 /**
  * Placement is no secret and must not depend on the cluster, so the keys are fixed. They
- * differ, so that shards, workers and successors are chosen independently.
+ * differ, so that shards and workers are chosen independently.
  */
 const SHARD_DRAW: HashKey = { k0: 0x72616873, k1: 0x64736f74 };
 const WORKER_DRAW: HashKey = { k0: 0x656e616c, k1: 0x736f7473 };
-const SUCCESSOR_DRAW: HashKey = { k0: 0x72696568, k1: 0x736f7473 };
 const PAIR_DRAW: HashKey = { k0: 0x72696170, k1: 0x736f7473 };
 const ADDRESS_HASH: HashKey = { k0: 0x72646461, k1: 0x736f7473 };
 
@@ -90,12 +89,6 @@ export function pairDraws(shard: string, workers: readonly string[]): number[] {
 export function addressHash(address: string): string {
   const bytes = encoder.encode(address);
   return hashBytes(bytes, 0, bytes.length, ADDRESS_HASH).toString(16).padStart(8, '0');
-}
-
-/** Returns the successor of a dead term as versions without the ring of successors.ts choose it. */
-export function hashedSuccessorOf(term: string, terms: readonly string[]): string | undefined {
-  const { written } = encoder.encodeInto(term, scratch);
-  return lowestDraw(hashBytes(scratch, 0, written, SUCCESSOR_DRAW), terms);
 }
 
 /** With equal weights, the highest hash is the lowest draw. In a tie, the name that sorts first wins. */

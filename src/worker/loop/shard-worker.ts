@@ -18,7 +18,6 @@ import { TrailWriter } from '../../lock/journal/trail-writer.ts';
 import { Arenas } from '../../lock/table/arena.ts';
 import { sleep } from '../../platform/clock.ts';
 import { type TimeLimits, timeLimits } from '../../platform/limits.ts';
-import { writableFormats } from '../../storage/slots/formats.ts';
 import { type TermRecord, type TermState, PLAN_KEY } from '../../storage/slots/records.ts';
 import { decodePlan } from '../../storage/slots/shards-plan.ts';
 import type { ShardError, ShardStore } from '../../storage/store.ts';
@@ -215,7 +214,7 @@ export class ShardWorker {
 
   sawTerms(living: ReadonlyMap<string, TermRecord>, term: Term): void {
     this.isOldest = termsByAge(living)[0]?.[0] === term.id;
-    this.ttls.sawTerms(living, this.isOldest);
+    this.ttls.setCounting(this.isOldest);
     this.report.readSucceeded();
     this.report.countClaims(this.ownedSlots.values());
   }
@@ -348,8 +347,7 @@ export class ShardWorker {
   begin(term: Term): void {
     // The next owner's audit records must not precede this worker's last ones.
     const nextLeaving = () => (this.trail?.isBehind ? undefined : this.freezer.next());
-    const readsGroups = (): boolean => writableFormats(this.living.values()).groups > 0;
-    this.checkpoints = new Checkpoints(term.id, this.space, nextLeaving, readsGroups);
+    this.checkpoints = new Checkpoints(term.id, this.space, nextLeaving);
     this.roundTrips.begin(term, this.checkpoints);
     this.ttls.begin();
     this.report.responded();

@@ -13,7 +13,6 @@ import { newTermId } from '../../storage/slots/placement/successors.ts';
 import { checkNotConverted } from '../../storage/slots/processes/layout.ts';
 import { decodeClusterRecord, type TermRecord, type TermState } from '../../storage/slots/records.ts';
 import { advanceShard } from '../../storage/slots/upgrade.ts';
-import type { ShardTtls } from '../maintenance/shard-ttls.ts';
 import type { OwnershipLoop } from '../ownership/ownership-loop.ts';
 import { ContractViolation } from '../shard/contract.ts';
 import type { WorkerWith } from '../shard/dependencies.ts';
@@ -46,7 +45,6 @@ interface Shard extends ShardWith<
   readonly ownership: OwnershipLoop;
   readonly defence: Pick<EvictionDefence, 'isOnProbation'>;
   readonly publisher: Pick<OwnerMapPublisher, 'publishTerms'> | undefined;
-  readonly ttls: Pick<ShardTtls, 'beforeTaking'>;
   readonly tasks: Pick<Scheduler, 'runDue'>;
   readonly observer: TermObserver;
   begin(term: Term): void;
@@ -105,7 +103,6 @@ export class TermLoop {
   /** Unless its terms show `serving`, this worker's slots go to other processes. `leaving` is final. */
   show(requested = this.requested): TermState {
     if (this.requested !== 'leaving') this.requested = requested;
-    // Every version knows that an isolated term gets no slots.
     const isBarred = this.requested === 'serving' && this.shard.defence.isOnProbation;
     const state = isBarred ? 'isolated' : this.requested;
     if (this.shown === state) return state;
@@ -189,12 +186,11 @@ export class TermLoop {
   }
 
   private own(term: Term): Promise<void> {
-    const { ownership, tasks, ttls, view } = this.shard;
+    const { ownership, tasks } = this.shard;
     return ownership.run(term, {
       isWanted: () => this.isCurrent(term),
       beforePlan: () => this.show(),
       planned: () => tasks.runDue(),
-      beforeTaking: () => ttls.beforeTaking(view.slots.records.values()),
       failed: (error) => this.failed(error),
     });
   }

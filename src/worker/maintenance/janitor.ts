@@ -1,7 +1,6 @@
 /** Deletes the journals and checkpoints of dead terms that no slot record names. */
 import { type Clock, sleep } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
-import { ownerToLookUp } from '../../storage/slots/longest-ttl.ts';
 import {
   CHECKPOINT_PREFIX,
   type CheckpointRef,
@@ -114,8 +113,9 @@ async function readNamedInRecords(
     if (!key.startsWith(SLOT_PREFIX)) return;
     const record = decodeSlotRecord(value);
     for (const { term } of record.segments) terms.add(term);
-    // Keep the journal of the last owner: its first entry shows whether that version recorded TTLs.
-    terms.add(ownerToLookUp(record) ?? '');
+    // Keep the journal of the last owner: 0.11.0 looks for its TTL marker, unless the record has that.
+    const last = record.owner ?? record.next;
+    if (last !== null && last !== record.notesTtls) terms.add(last);
     name(key.slice(SLOT_PREFIX.length), record.checkpoint);
   });
   return { terms, checkpoints };

@@ -4,7 +4,6 @@
  */
 import { emptyReport, type UsageReport } from '../../lock/table/usage.ts';
 import { LIMITS } from '../../platform/limits.ts';
-import { writableFormats } from '../../storage/slots/formats.ts';
 import type { Quotas } from '../ops/quotas.ts';
 import type { WorkerWith } from '../shard/dependencies.ts';
 import type { UsageMessage } from '../shard/sibling-messages.ts';
@@ -16,7 +15,7 @@ import type { ShardWith } from '../term/shard-with.ts';
 /** The shortest time between two broadcasts of a worker's usage in its process: about one idle tick. */
 const USAGE_BROADCAST_MS = 150;
 
-type Shard = ShardWith<'store' | 'place' | 'currentTerm' | 'living'>;
+type Shard = ShardWith<'store' | 'place' | 'currentTerm'>;
 
 interface UsageHost extends WorkerWith<'worker' | 'process' | 'clock' | 'emit' | 'broadcast'> {
   readonly shards: readonly Shard[];
@@ -97,8 +96,7 @@ export class ProcessUsage {
       ({ place, store }) => place === shard.place && store.name < shard.store.name,
     );
     const working = earlier.filter((one) => one.currentTerm !== undefined && !this.failing.has(one));
-    // A version with the old placement may use any one shard.
-    return working.length < LIMITS.usageShards || writableFormats(shard.living.values()).placement === 0;
+    return working.length < LIMITS.usageShards;
   }
 
   private ofThisWorker(): UsageReport {

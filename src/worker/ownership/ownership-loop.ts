@@ -27,8 +27,6 @@ export interface OwnershipObserver {
   /** Returns the state that the term shows to the others. */
   beforePlan(): TermState;
   planned(): void;
-  /** Taking a slot overwrites its previous owner, so this is the last chance to see it. */
-  beforeTaking(): Promise<void>;
   failed(error: unknown): void;
 }
 
@@ -118,7 +116,6 @@ export class OwnershipLoop {
     this.due = undefined;
     if (due === 'plan') this.plan(term, observer);
     if (this.planned === undefined || !this.taker.isDue) return;
-    await observer.beforeTaking();
     if (observer.isWanted()) await this.take(term, this.planned);
     this.shard.view.reschedule();
   }

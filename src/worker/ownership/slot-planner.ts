@@ -3,7 +3,6 @@
  * slots that have no owner.
  */
 import { LIMITS, timeLimits } from '../../platform/limits.ts';
-import { writableFormats } from '../../storage/slots/formats.ts';
 import { placeShards, readMembership } from '../../storage/slots/membership.ts';
 import { candidates, servingElsewhere } from '../../storage/slots/placement/candidates.ts';
 import { type Placement, TargetOwners } from '../../storage/slots/placement/placement.ts';
@@ -140,8 +139,7 @@ export class SlotPlanner implements Placement {
     const leaving = [...living.values()].filter((one) => one.state === 'leaving' && one.region === region);
     if (leaving.length > 0) this.stableMs = Infinity;
     const weights = shards.map(({ name, weight }) => [name, weight]);
-    const { placement } = writableFormats(living.values());
-    const members = JSON.stringify([receivers.toSorted(), leaving.length, weights, placement]);
+    const members = JSON.stringify([receivers.toSorted(), leaving.length, weights]);
     if (members !== this.members) this.membersChangedAt = now;
     this.members = members;
   }

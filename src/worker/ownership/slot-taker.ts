@@ -5,7 +5,6 @@
 import type { Arenas } from '../../lock/table/arena.ts';
 import { sleep } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
-import { writableFormats } from '../../storage/slots/formats.ts';
 import { candidates } from '../../storage/slots/placement/candidates.ts';
 import type { Placement } from '../../storage/slots/placement/placement.ts';
 import type { TermRecord, SlotRecord } from '../../storage/slots/records.ts';
@@ -132,7 +131,6 @@ export class SlotTaker {
     const phase = shard.store.engine.isShared
       ? this.arrival.phase(() => checkpointBytesOf(orphans()))
       : 'alone';
-    const mayShare = phase === 'share' && writableFormats(living.values()).placement > 0;
     return {
       term: term.id,
       // After an outage, leases expire one by one. Taking slots late would cost another worker its kept ones.
@@ -141,7 +139,7 @@ export class SlotTaker {
       placement,
       onlyHandedOver: areWorkersMissing || phase === 'wait',
       lastTerm: candidates(living, shard.regions).includes(term.id) ? copies.kept?.term : undefined,
-      shares: (slot) => mayShare && !copies.standby?.hasCopy(slot),
+      shares: (slot) => phase === 'share' && !copies.standby?.hasCopy(slot),
       wanted: host.wanted,
       txnsAtOnce: shard.regions.length > 1 ? FAR_TXNS_AT_ONCE : Infinity,
       nextSeq: () => shard.nextSeq,

@@ -9,22 +9,13 @@ import { waitForLocks } from '../../../src/cluster/admin/lost-locks.ts';
 import { openEmbeddedStore } from '../../../src/storage/embedded/store.ts';
 import type { ShardStore } from '../../../src/storage/store.ts';
 import { openCluster } from '../../../src/storage/slots/bootstrap.ts';
-import { READABLE_FORMATS } from '../../../src/storage/slots/formats.ts';
 import { haltShard } from '../../../src/storage/slots/halt.ts';
-import {
-  encodeRecord,
-  encodeTermRecord,
-  NEW_SLOT,
-  slotKey,
-  termKey,
-} from '../../../src/storage/slots/records.ts';
 import {
   changeTtlRecord,
   classOf,
   keptMsMax,
   recordTtl,
   promisedMs,
-  putTtlMarker,
   readTtlRecord,
   untilFreeMs,
 } from '../../../src/storage/slots/longest-ttl.ts';
@@ -84,32 +75,4 @@ it('is the maximum TTL minus the time for which TTLs have been recorded', async 
 it('distrusts the records of a shard that is halted as an older copy', async () => {
   await haltShard(others[0], 'test');
   expect(await waitForLocks(lost, others, undefined)).toEqual(UNNOTED);
-});
-
-it('distrusts the records while a process that does not record TTLs is alive', async () => {
-  const { ttls: _, ...formats } = READABLE_FORMATS;
-  const record = {
-    process: 'p',
-    address: '',
-    version: '',
-    lane: 0,
-    born: 1,
-    state: 'serving',
-    seq: 0,
-  } as const;
-  const put = (value: Uint8Array) =>
-    others[0].txn({ compares: [], changes: [{ put: termKey('aa'), value }] });
-  await put(encodeTermRecord({ ...record, formats }));
-  expect(await waitForLocks(lost, others, undefined)).toEqual(UNNOTED);
-  await put(encodeTermRecord({ ...record, formats: READABLE_FORMATS }));
-  expect(await waitForLocks(lost, others, undefined)).toMatchObject({ waitFrom: 'noted' });
-});
-
-it('distrusts the records while slots were last served by a process that did not record TTLs', async () => {
-  const [store] = others;
-  const value = encodeRecord({ ...NEW_SLOT, owner: 'bb' });
-  await store.txn({ compares: [], changes: [{ put: slotKey(1), value }] });
-  expect(await waitForLocks(lost, others, undefined)).toEqual(UNNOTED);
-  await store.txn({ compares: [], changes: [putTtlMarker('bb')] });
-  expect(await waitForLocks(lost, others, undefined)).toMatchObject({ waitFrom: 'noted' });
 });

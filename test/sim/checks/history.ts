@@ -217,7 +217,6 @@ export type Rule =
   | 'quota'
   | 'access'
   | 'session'
-  | 'formats'
   | 'answered'
   | 'liveness'
   | 'defect';

@@ -49,7 +49,6 @@ interface Constraints {
   readonly embedded?: boolean;
   readonly prompt?: boolean;
   readonly places?: object;
-  readonly olderShare?: number;
   readonly changesShards?: boolean;
   readonly faults: { readonly reweigh?: number; readonly lose?: number; readonly restore?: number };
 }
@@ -72,13 +71,13 @@ export function chooseFeatures(chosen: Features, profile: Constraints): Features
   return chosen.filter((name) => !profile.embedded || fits(name, profile));
 }
 
-function fits(feature: Feature, { embedded, prompt, olderShare, faults }: Constraints): boolean {
+function fits(feature: Feature, { embedded, prompt, faults }: Constraints): boolean {
   if (feature === 'overload') return !prompt;
   // Places and gateways need etcd, and an embedded shard is the folder of its name.
   if (embedded) return feature !== 'gateways' && feature !== 'places' && feature !== 'shardChanges';
   if (feature !== 'shardChanges') return true;
-  // Older versions can't follow a plan, and the simulated operator does one thing at a time.
-  return olderShare === undefined && faults.lose === undefined && faults.restore === undefined;
+  // The simulated operator does one thing at a time.
+  return faults.lose === undefined && faults.restore === undefined;
 }
 
 export function featuresText(features: Features): string {

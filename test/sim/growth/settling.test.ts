@@ -95,15 +95,3 @@ it('keeps shares even while moves are paused, and follows the weights afterwards
   checkAtRest(cluster);
   expect(cluster.violations).toEqual([]);
 });
-
-it('spreads each shard over all workers only while an older version lives', async () => {
-  const cluster = await settled(3, 2);
-  cluster.kill(2);
-  cluster.olderShare = 1;
-  cluster.start(2);
-  await expectToSettle(cluster);
-  expect(writersOf(cluster)).toHaveLength(6);
-  cluster.kill(2);
-  await expectToSettle(cluster);
-  expect(writersOf(cluster)).toHaveLength(2);
-});

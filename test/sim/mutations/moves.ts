@@ -149,13 +149,6 @@ export const MOVE_MUTATIONS: readonly Mutation[] = [
     tests: 'test/storage/slots/longest-ttl.test.ts',
   },
   {
-    name: 'recorded TTLs are trusted after taking slots from an older version',
-    file: 'src/worker/maintenance/shard-ttls.ts',
-    find: 'if (found.length > 0 && ',
-    replace: 'if (found.length < 0 && ',
-    tests: 'test/worker/maintenance/shard-ttls.test.ts',
-  },
-  {
     name: 'the terms of a removed shard stay living',
     file: 'src/api/wiring/front-core.ts',
     find: "this.workerMessage(0, { kind: 'terms', shard, terms: [] });",
@@ -177,12 +170,5 @@ export const MOVE_MUTATIONS: readonly Mutation[] = [
     find: 'placeShards(this.cluster, this.shardsPlan)',
     replace: 'placeShards(this.cluster, undefined)',
     tests: 'test/sim/growth/settling.test.ts',
-  },
-  {
-    name: 'workers are aligned with shards while an older version lives',
-    file: 'src/storage/slots/placement/placement.ts',
-    find: 'placement === 0 ||',
-    replace: 'placement < 0 ||',
-    tests: 'test/storage/slots/placement.test.ts',
   },
 ];

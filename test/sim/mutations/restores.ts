@@ -50,12 +50,4 @@ export const RESTORE_MUTATIONS: readonly Mutation[] = [
     profile: 'restores',
     seeds: 30,
   },
-  {
-    name: 'slots move beside an older version',
-    file: 'src/worker/ownership/handover/shard-moves.ts',
-    find: 'writableFormats(terms).moves === 0',
-    replace: 'false',
-    profile: 'upgrades',
-    seeds: 30,
-  },
 ];

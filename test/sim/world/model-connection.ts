@@ -90,8 +90,6 @@ export class ModelConnection implements ShardStore {
   committed: ((termKey: string) => void) | undefined;
   /** Simulates a member in the same region that serves reads with the maximum allowed staleness. */
   isNear = false;
-  /** Term records lose their list of formats, so the client appears to be of the first release. */
-  isOlder = false;
   /** Errors of the client, such as a write to the bytes of an unfinished commit. */
   readonly misuses: string[] = [];
 
@@ -199,11 +197,7 @@ export class ModelConnection implements ShardStore {
   txn(txn: Txn): Promise<TxnResult> {
     const sent: Txn = {
       compares: [...txn.compares],
-      changes: txn.changes.map((change) =>
-        'put' in change && change.put.startsWith('holdfast/term/')
-          ? { ...change, value: this.termRecord(change.value) }
-          : copyOf(change),
-      ),
+      changes: txn.changes.map(copyOf),
       orElseGet: [...(txn.orElseGet ?? [])],
     };
     const apply = () => {
@@ -222,12 +216,12 @@ export class ModelConnection implements ShardStore {
     const sent: Txn = {
       compares: [{ key: termKey, modRevision: expectedRevision }],
       changes: [
-        { put: termKey, value: this.termRecord(commit.termValue), keepLease: true },
+        { put: termKey, value: new Uint8Array(commit.termValue), keepLease: true },
         { put: journalKey, value: entry },
         ...commit.changes.map(copyOf),
       ] as Txn['changes'],
     };
-    const expectedValue = commit.expectedValue && this.termRecord(commit.expectedValue);
+    const expectedValue = commit.expectedValue && new Uint8Array(commit.expectedValue);
     if (expectedValue !== undefined && !this.engine.isShared)
       this.misuses.push(`commit of ${journalKey} compares a value on an embedded store`);
     const values = commit.changes.flatMap((change) => ('put' in change ? [change.value] : []));
@@ -248,15 +242,6 @@ export class ModelConnection implements ShardStore {
     };
     reply.then(check, check);
     return reply;
-  }
-
-  private termRecord(value: Uint8Array): Uint8Array {
-    if (!this.isOlder) return new Uint8Array(value);
-    return Buffer.from(
-      Buffer.from(value)
-        .toString()
-        .replace(/"formats":\{.*?\},/, ''),
-    );
   }
 
   private obstacleTo(termKey: string, values: readonly Uint8Array[]): ShardError | undefined {

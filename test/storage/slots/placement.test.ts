@@ -1,9 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
-import { READABLE_FORMATS } from '../../../src/storage/slots/formats.ts';
-import { TargetOwners } from '../../../src/storage/slots/placement/placement.ts';
 import type { TermRecord } from '../../../src/storage/slots/records.ts';
-import { ownerOf, shardOf } from '../../../src/storage/slots/rendezvous.ts';
+import { shardOf } from '../../../src/storage/slots/rendezvous.ts';
 import { divideShards } from '../../../src/storage/slots/placement/shares.ts';
 import { Random } from '../../../harness/random.ts';
 import {
@@ -87,22 +85,7 @@ describe('the target owners', () => {
     expect(new Set(ownersOf(terms, equalShards(2)).map(({ born }) => born))).toEqual(new Set([0, 2]));
   });
 
-  it.each(['placement', 'moves'])(
-    'follow the rule of a version without %s, even if that is leaving',
-    (format) => {
-      const random = new Random(5);
-      const serving = newProcesses(random, 3, 2);
-      const formats = { ...READABLE_FORMATS, placement: 0, [format]: 0 };
-      const living = new Map([...serving, ...newProcess(random, 1, { formats, state: 'leaving' })]);
-      const ids = serving.map(([id]) => id);
-      const names = format === 'moves' ? ids : serving.map(([, record]) => workerName(record));
-      const owners = new TargetOwners(living, ids, equalShards(3));
-      for (let slot = 0; slot < 200; slot++)
-        expect(owners.ownerOf(slot)).toBe(ids[names.indexOf(ownerOf(slot, names)!)]);
-    },
-  );
-
-  // Versions that disagree would hand slots back and forth. A new rule needs a new `placement` format.
+  // Versions that disagree would hand slots back and forth. A new rule must wait for the upgrade gate.
   it('never change between versions', () => {
     const random = new Random(6);
     const terms = [...'abcd'].flatMap((process) =>

@@ -1,6 +1,5 @@
 import { expect, test } from 'vitest';
 import type { ShardSettings } from '../../../src/platform/config/shards.ts';
-import { FIRST_GATEWAY_FORMATS, READABLE_FORMATS } from '../../../src/storage/slots/formats.ts';
 import { gatewaysWithout, usageShards } from '../../../src/storage/slots/processes/gateway-reach.ts';
 import { checkLayout, type Layout } from '../../../src/storage/slots/processes/layout.ts';
 import type { RunningProcess } from '../../../src/storage/slots/processes/running.ts';
@@ -11,7 +10,7 @@ const shardOf = (name: string, place?: string): ShardSettings => ({
 });
 
 /** Returns the shards that a gateway lacks under plan 2. @param records by shard: the plan in its record there */
-function lacking(records: Record<string, number | undefined>): string[] {
+function lacking(records: Record<string, number>): string[] {
   const names = ['a', 'b', 'c'];
   const gateways = new Map(
     Object.entries(records).map(([shard, plan]) => [shard, [{ id: 'g', plan } as RunningProcess]]),
@@ -25,20 +24,9 @@ test('a gateway reaches the shards in which it has recorded the current plan', (
   expect(lacking({ a: 2, b: 2, c: 3 })).toEqual([]);
 });
 
-test('a gateway of 0.5.0 is expected only in the shards where that version has records', () => {
-  expect(lacking({ a: undefined })).toEqual(['b']);
-  expect(lacking({ a: undefined, b: undefined })).toEqual([]);
-});
-
 test('the usage is in the first two shards of each place, whatever the order of the file', () => {
   const shards = [shardOf('d', 'east'), shardOf('c', 'west'), shardOf('b', 'west'), shardOf('a', 'west')];
   expect(usageShards(shards).map(({ name }) => name)).toEqual(['a', 'b', 'd']);
-});
-
-// Before one of these formats rises, its writers must pass the result of `readProcesses` to `writableFormats`.
-test('workers may choose formats by the terms alone, because no gateway reads older ones', () => {
-  const { records, moves, ttls, claims } = READABLE_FORMATS;
-  expect(FIRST_GATEWAY_FORMATS).toMatchObject({ records, moves, ttls, claims });
 });
 
 test('a layout stays valid only if places are appended', () => {

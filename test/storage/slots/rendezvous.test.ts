@@ -1,12 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import {
-  hashedSuccessorOf,
-  naturalLog,
-  ownerOf,
-  shardOf,
-  type Candidate,
-} from '../../../src/storage/slots/rendezvous.ts';
+import { naturalLog, ownerOf, shardOf, type Candidate } from '../../../src/storage/slots/rendezvous.ts';
 
 const SLOTS = 4096;
 
@@ -199,52 +193,6 @@ describe('ownerOf', () => {
     const plan = owners(['0', '1', '2'].map((digit) => digit.repeat(16))).map((term) => term[0]);
     expect(plan.slice(0, 64).join('')).toMatchInlineSnapshot(
       `"1202122101112020111012120200121100001012201122102101120100112221"`,
-    );
-  });
-});
-
-describe('hashedSuccessorOf', () => {
-  const living = ['a', 'b', 'c', 'd'].map((letter) => letter.repeat(16));
-  const dead = Array.from({ length: 4_000 }, (_, i) => i.toString(16).padStart(16, '0'));
-
-  it('spreads dead terms evenly over the living terms', () => {
-    const found = counts(dead.map((term) => hashedSuccessorOf(term, living)!));
-    for (const term of living) expectEven(found.get(term) ?? 0, dead.length, living.length);
-  });
-
-  it('changes only if the successor has left or a new term wins', () => {
-    const joining = 'e'.repeat(16);
-    for (const term of dead) {
-      const before = hashedSuccessorOf(term, living);
-      const after = hashedSuccessorOf(term, [...living, joining])!;
-      if (after !== before) expect(after).toBe(joining);
-      const without = living.filter((other) => other !== before);
-      if (after !== joining) expect(hashedSuccessorOf(term, [...without, before!])).toBe(before);
-      expect(without).toContain(hashedSuccessorOf(term, without));
-    }
-  });
-
-  it('does not depend on the order of the terms', () => {
-    const reversed = [...living].reverse();
-    for (const term of dead) expect(hashedSuccessorOf(term, reversed)).toBe(hashedSuccessorOf(term, living));
-  });
-
-  it('is independent of the owner of the slot with the same number', () => {
-    let same = 0;
-    for (const [slot, term] of dead.entries())
-      if (hashedSuccessorOf(term, living) === ownerOf(slot, living)) same++;
-    expectEven(same, dead.length, living.length);
-  });
-
-  it('is the only living term, or undefined if there is none', () => {
-    expect(hashedSuccessorOf(dead[0], [living[2]])).toBe(living[2]);
-    expect(hashedSuccessorOf(dead[0], [])).toBeUndefined();
-  });
-
-  it('never changes, because processes of several versions share a shard', () => {
-    const successors = dead.slice(0, 64).map((term) => hashedSuccessorOf(term, living)![0]);
-    expect(successors.join('')).toMatchInlineSnapshot(
-      `"babbabcbcdabacabdcaddbaabbdddaaacdcdcbdcabacadabbdbbdbbbaddbcbba"`,
     );
   });
 });

@@ -1,6 +1,4 @@
 import { expect, it } from 'vitest';
-import { READABLE_FORMATS } from '../../../src/storage/slots/formats.ts';
-import { hashedSuccessorOf } from '../../../src/storage/slots/rendezvous.ts';
 import { newTermId, Successors } from '../../../src/storage/slots/placement/successors.ts';
 import { Random } from '../../../harness/random.ts';
 import { type LivingTerm, newProcess, newProcesses } from '../../sim/growth/living-terms.ts';
@@ -44,14 +42,11 @@ it('finds the standby of the only process of a home region in the next region', 
   expect(among(terms, ['us', 'eu', 'ap']).standbyOf(terms[0][0])).toBe(terms[2][0]);
 });
 
-it('agrees with an older version while that lives, and succeeds its terms afterwards', () => {
+it('succeeds a stored term whose id has no position on the ring', () => {
   const random = new Random(4);
-  const newer = newProcesses(random, 3, 2);
-  const all = [...newer, ...newProcess(random, 1, { formats: { ...READABLE_FORMATS, placement: 0 } })];
-  for (const dead of Array.from({ length: 50 }, () => random.hex(8))) {
-    expect(among(all).successorOf(dead)).toBe(hashedSuccessorOf(dead, idsOf(all)));
-    expect(idsOf(newer)).toContain(among(newer).successorOf(dead));
-  }
+  const living = newProcesses(random, 3, 2);
+  for (const dead of Array.from({ length: 50 }, () => random.hex(8)))
+    expect(idsOf(living)).toContain(among(living).successorOf(dead));
 });
 
 it('keeps the form of term ids', () => {

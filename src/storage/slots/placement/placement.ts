@@ -5,7 +5,6 @@
  * may read the records at different times, which is harmless, because a transaction decides every change of
  * owner.
  */
-import { writableFormats } from '../formats.ts';
 import type { TermRecord } from '../records.ts';
 import { addressHash, type Candidate, ownerOf, shardOf, weightedOwnerOf } from '../rendezvous.ts';
 import { divideShards } from './shares.ts';
@@ -48,13 +47,11 @@ export class TargetOwners {
     return this.owners.get(slot);
   }
 
-  /** All processes must follow the rule of the oldest version, or they would hand slots back and forth. */
+  /** The previous release must get the same result, or the two would hand slots back and forth. */
   private chooseRule(): Placement['ownerOf'] {
     const { living, terms, shards } = this;
-    const { moves, placement } = writableFormats(living.values());
-    if (moves === 0) return (slot) => ownerOf(slot, terms);
     const workers = byWorker(terms.map((id) => [id, living.get(id)!]));
-    if (placement === 0 || shards.length === 0) {
+    if (shards.length === 0) {
       const names = [...workers.keys()];
       return (slot) => workers.get(ownerOf(slot, names)!)![0];
     }

@@ -11,9 +11,8 @@
  *   10 random digits · 4 for the position on the ring · 2 for the worker
  */
 import { candidates } from './candidates.ts';
-import { writableFormats } from '../formats.ts';
 import type { TermRecord } from '../records.ts';
-import { addressHash, hashedSuccessorOf } from '../rendezvous.ts';
+import { addressHash } from '../rendezvous.ts';
 
 export function newTermId(address: string, worker: number, randomHex: (bytes: number) => string): string {
   return randomHex(5) + addressHash(address).slice(0, 4) + worker.toString(16).padStart(2, '0');
@@ -28,9 +27,8 @@ export const isSameWorker = (a: string, b: string): boolean => a.slice(10) === b
 export class Successors {
   private readonly living: ReadonlyMap<string, TermRecord>;
   private readonly regions: readonly string[];
-  private readonly terms: readonly string[];
-  /** The terms at each position, by worker. Undefined while a version without the ring lives. */
-  private readonly ring: readonly (readonly string[])[] | undefined;
+  /** The terms at each position, by worker. */
+  private readonly ring: readonly (readonly string[])[];
   /** A takeover asks for the successor of the same term once per slot. */
   private readonly known = new Map<string, string | undefined>();
 
@@ -38,20 +36,19 @@ export class Successors {
   constructor(living: ReadonlyMap<string, TermRecord>, regions: readonly string[] = []) {
     this.living = living;
     this.regions = regions;
-    this.terms = candidates(living, regions);
-    this.ring = writableFormats(living.values()).placement > 0 ? ringOf(this.terms) : undefined;
+    this.ring = ringOf(candidates(living, regions));
   }
 
   /** Returns undefined if no term lives. */
   successorOf(dead: string): string | undefined {
-    const { known, ring, terms } = this;
-    if (!known.has(dead)) known.set(dead, ring ? nextOnRing(dead, ring) : hashedSuccessorOf(dead, terms));
+    const { known, ring } = this;
+    if (!known.has(dead)) known.set(dead, nextOnRing(dead, ring));
     return known.get(dead);
   }
 
   /** Returns the successor that a living term will have if its process dies, or undefined if that is alone. */
   standbyOf(term: string): string | undefined {
-    if (this.ring !== undefined && this.ring.length > 1) return this.successorOf(term);
+    if (this.ring.length > 1) return this.successorOf(term);
     const process = this.living.get(term)?.process;
     const survivors = new Map([...this.living].filter(([, record]) => record.process !== process));
     return new Successors(survivors, this.regions).successorOf(term);

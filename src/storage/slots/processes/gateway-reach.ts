@@ -1,7 +1,6 @@
 /** Which gateways would lose track of a slot that moved to a shard. Workers wait for them, and operators are told. */
 import type { ShardSettings } from '../../../platform/config/shards.ts';
 import { LIMITS } from '../../../platform/limits.ts';
-import { isServedIn } from '../places.ts';
 import type { ShardsPlan } from '../shards-plan.ts';
 import { mergeProcesses, type RunningProcess } from './running.ts';
 
@@ -15,15 +14,10 @@ export type GatewaysByShard = ReadonlyMap<string, readonly RunningProcess[]>;
 export function gatewaysWithout(
   shard: string,
   gateways: GatewaysByShard,
-  { version, shards }: Pick<ShardsPlan, 'version' | 'shards'>,
+  { version }: Pick<ShardsPlan, 'version'>,
 ): RunningProcess[] {
   const recorded = new Map(gateways.get(shard)?.map(({ id, plan }) => [id, plan]));
-  const usage = usageShards(shards).find(({ name }) => name === shard);
-  return mergeProcesses(gateways.values()).filter(({ id, plan, region }) => {
-    if (plan !== undefined) return (recorded.get(id) ?? -1) < version;
-    // Version 0.5.0 has records only where it counts its sockets, so nothing is known about other shards.
-    return usage !== undefined && isServedIn(usage, region) && !recorded.has(id);
-  });
+  return mergeProcesses(gateways.values()).filter(({ id }) => (recorded.get(id) ?? -1) < version);
 }
 
 /** Returns the shards that carry the quota usage: the first of each place by name. */

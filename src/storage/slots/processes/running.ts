@@ -7,7 +7,7 @@
  */
 import { Buffer } from 'node:buffer';
 import { eachEntry, type ShardStore } from '../../store.ts';
-import { FIRST_GATEWAY_FORMATS, READABLE_FORMATS } from '../formats.ts';
+import { READABLE_FORMATS } from '../formats.ts';
 import { decodeTermRecord, TERM_PREFIX, type TermRecord } from '../records.ts';
 
 /** Followed by the id of the process. No watch covers these keys, so a gateway's start wakes nobody. */
@@ -23,7 +23,7 @@ export interface ProcessName extends Pick<
 export interface RunningProcess
   extends ProcessName, Pick<TermRecord, 'formats' | 'tls' | 'failureTimeoutMs'> {
   readonly role: 'owner' | 'gateway';
-  /** The version of the shards plan that a gateway follows. Version 0.5.0 doesn't record it. */
+  /** The version of the shards plan that a gateway follows. */
   readonly plan?: number;
   /** The revision at which it last wrote its key. */
   readonly modRevision: number;
@@ -53,7 +53,7 @@ export async function readGateways(store: ShardStore): Promise<RunningProcess[]>
   const gateways: RunningProcess[] = [];
   await eachEntry(store, GATEWAY_PREFIX, {}, ({ value, modRevision }) => {
     const record = JSON.parse(Buffer.from(value).toString()) as ProcessName;
-    gateways.push({ formats: FIRST_GATEWAY_FORMATS, ...record, role: 'gateway', modRevision });
+    gateways.push({ ...record, role: 'gateway', modRevision });
   });
   return gateways;
 }

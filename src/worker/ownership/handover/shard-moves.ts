@@ -10,7 +10,6 @@
  * creates the record. If the worker dies in between, move-finisher.ts creates the record.
  */
 import { LIMITS, type TimeLimits } from '../../../platform/limits.ts';
-import { writableFormats } from '../../../storage/slots/formats.ts';
 import type { TargetShards } from '../../../storage/slots/target-shards.ts';
 import type { SeenRecord } from '../../shard/view/slot-view.ts';
 import type { ShardWith } from '../../term/shard-with.ts';
@@ -114,10 +113,7 @@ function countMovers({ shards, targetShards }: Host): number {
   return movers.size;
 }
 
-/**
- * Slots may move only if every process of the old shard can serve them in the new one, and if every
- * process supports moves: an older version would look for the slots in the old shard.
- */
+/** Slots may move only if every process of the old shard can serve them in the new one. */
 function mayMove(from: Shard, to: Shard, now: number): boolean {
   if (from.currentTerm === undefined || to.currentTerm === undefined || !to.isReadyForSlots) return false;
   // A term without slots makes no round trips, so it seems to live on after its worker has lost the shard.
@@ -125,7 +121,6 @@ function mayMove(from: Shard, to: Shard, now: number): boolean {
   const own = [from, to].map(({ living, currentTerm }) => living.get(currentTerm!.id));
   if (own.some((term) => term?.state !== 'serving')) return false;
   const terms = [...from.living.values(), ...to.living.values()];
-  if (writableFormats(terms).moves === 0) return false;
   const there = new Set([...to.living.values()].map(({ process }) => process));
   return terms.every(({ process, state }) => there.has(process) || state === 'leaving');
 }

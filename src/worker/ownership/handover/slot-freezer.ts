@@ -8,7 +8,6 @@
  * the slot's undecided ops to the front, and arranges for waiters and watchers to get the response
  * `moving` once the round has succeeded.
  */
-import { recordsTtls } from '../../../storage/slots/longest-ttl.ts';
 import type { AttachedClients } from '../../ops/attached-clients.ts';
 import type { BouncedOps } from '../../ops/bounced-ops.ts';
 import type { Round } from '../../ops/responses/round.ts';
@@ -56,11 +55,7 @@ export class SlotFreezer {
     const { ownedSlots, handovers, living } = this.shard;
     for (let move = handovers.next(ownedSlots); move !== undefined; move = handovers.next(ownedSlots)) {
       const owned = ownedSlots.get(move.slot);
-      const term = living.get(move.next);
-      if (owned !== undefined && term !== undefined) {
-        const notesTtls = recordsTtls(term) ? move.next : undefined;
-        return { owned: this.freeze(owned), next: move.next, notesTtls };
-      }
+      if (owned !== undefined && living.has(move.next)) return { owned: this.freeze(owned), next: move.next };
       // Since the plan was made the slot has moved to another shard, or the term has ended.
       handovers.forget(move.slot);
     }

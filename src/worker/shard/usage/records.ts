@@ -6,12 +6,12 @@ import { LIMITS } from '../../../platform/limits.ts';
 /** A UsageReport that can be written as JSON. */
 export type UsageEntries = Readonly<Record<Scope, readonly (readonly [string, Counts])[]>>;
 
-/** The usage of a process or, in older versions, of a worker. */
+/** The usage of a process. */
 export interface UsageRecord extends UsageEntries {
-  /** The writer's monotonic clock, which orders its copies. Older versions write one copy, without it. */
-  readonly at?: number;
-  /** The writer's region, or '' if it has none. Missing in older versions. */
-  readonly region?: string;
+  /** The writer's monotonic clock, which orders its copies. */
+  readonly at: number;
+  /** The writer's region, or '' if it has none. */
+  readonly region: string;
 }
 
 /** The sum of the usage records of a shard. */
@@ -42,8 +42,8 @@ export function subtract(total: AnyUsage, part: AnyUsage): UsageReport {
 }
 
 export function sumsByRegion(records: readonly UsageRecord[]): Map<string, UsageReport> {
-  const regions = new Set(records.map(({ region = '' }) => region));
-  const sumIn = (name: string): UsageReport => sumOf(records.filter(({ region = '' }) => region === name));
+  const regions = new Set(records.map(({ region }) => region));
+  const sumIn = (name: string): UsageReport => sumOf(records.filter(({ region }) => region === name));
   return new Map(Array.from(regions, (name) => [name, sumIn(name)]));
 }
 

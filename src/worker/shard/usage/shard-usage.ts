@@ -50,7 +50,6 @@ export class ShardUsage {
     this.store = store;
     this.lease = lease;
     this.clock = clock;
-    // Older versions have a record for each worker, and add them all up.
     this.record = new OwnKey(store, usageKey(process.id, 0));
     this.region = process.region ?? '';
   }
@@ -85,7 +84,7 @@ export class ShardUsage {
       revision = Math.max(revision, entry.modRevision);
     });
     const all = [...records.values()];
-    this.usesSum = all.length > LIMITS.usageRecordsMax && all.every(({ region }) => region !== undefined);
+    this.usesSum = all.length > LIMITS.usageRecordsMax;
     if (this.usesSum) await this.replaceSum(all, revision);
     records.delete(this.record.key);
     return { records };

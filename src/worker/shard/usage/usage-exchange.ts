@@ -56,8 +56,7 @@ export class UsageExchange {
 function merge(reads: readonly OthersUsage[]): UsageReport {
   const newest = new Map<string, UsageRecord>();
   for (const { records = [] } of reads)
-    for (const [key, record] of records)
-      if ((record.at ?? 0) >= (newest.get(key)?.at ?? 0)) newest.set(key, record);
+    for (const [key, record] of records) if (record.at >= (newest.get(key)?.at ?? 0)) newest.set(key, record);
   const regions = sumsByRegion([...newest.values()]);
   for (const { sums = [] } of reads)
     for (const [region, sum] of sums) regions.set(region, maxOf([sum, regions.get(region) ?? sum]));

@@ -234,7 +234,7 @@ export class ShardView {
     }
   }
 
-  /** The watch doesn't show when a term of an older version, or on an embedded shard, begins. */
+  /** The watch doesn't show when a term on an embedded shard begins. */
   private namesNewTerm(slot: number): boolean {
     const seen = this.slots.records.get(slot);
     if (seen === undefined || seen.modRevision <= this.terms.revision) return false;

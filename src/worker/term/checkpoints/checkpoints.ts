@@ -60,8 +60,6 @@ const SHARE_MAX = 7 / 8;
 export interface Leaving {
   readonly owned: OwnedSlot;
   readonly next: string;
-  /** The value of the field of the same name in the slot's record. */
-  readonly notesTtls?: string | undefined;
   /** The shard of that term, if it is another one: the slot moves there. */
   readonly toShard?: string;
 }
@@ -127,19 +125,13 @@ export class Checkpoints {
 
   /**
    * @param nextLeaving freezes the next slot that is to be handed over: after that, nothing changes it
-   * @param readsGroups whether every living term reads group checkpoints
    */
-  constructor(
-    term: string,
-    space: Space,
-    nextLeaving: () => Leaving | undefined,
-    readsGroups = (): boolean => false,
-  ) {
+  constructor(term: string, space: Space, nextLeaving: () => Leaving | undefined) {
     this.term = term;
     this.contract = new SlotContract(term);
     this.space = space;
     this.budget = new JournalBudget(space);
-    this.groups = new GroupCheckpoints(term, space, this.buffers, readsGroups);
+    this.groups = new GroupCheckpoints(term, space, this.buffers);
     this.nextLeaving = nextLeaving;
   }
 
@@ -368,10 +360,10 @@ export class Checkpoints {
   }
 
   private recordAfter(writing: Writing): SlotRecord {
-    const { owned, next, notesTtls, position, chunks, arrives } = writing;
+    const { owned, next, position, chunks, arrives } = writing;
     const checkpoint = chunks.length === 0 ? owned.record.checkpoint : refOf(writing);
     if (next !== undefined)
-      return { ...owned.record, owner: null, next, checkpoint, segments: [], notesTtls };
+      return { ...owned.record, owner: null, next, checkpoint, segments: [], notesTtls: next };
     // The entry of this commit may have effects that are not in the checkpoint of a slot that has just
     // arrived.
     const from = arrives ? position.seq : position.seq + 1;

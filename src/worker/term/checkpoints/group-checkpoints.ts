@@ -20,7 +20,6 @@ export class GroupCheckpoints {
   private readonly term: string;
   private readonly space: Space;
   private readonly buffers: ChunkBuffers;
-  private readonly isReadByAll: () => boolean;
   private readonly dirty = Array.from({ length: GROUPS }, () => new Set<Slot>());
   private next = 0;
   /** The next group is due at this time (monotonic ms), and once the journal has had this many bytes. */
@@ -29,12 +28,10 @@ export class GroupCheckpoints {
   /** How many more groups must be written until every one is recent. */
   private missing = 0;
 
-  /** @param isReadByAll whether every living term reads group checkpoints */
-  constructor(term: string, space: Space, buffers: ChunkBuffers, isReadByAll: () => boolean) {
+  constructor(term: string, space: Space, buffers: ChunkBuffers) {
     this.term = term;
     this.space = space;
     this.buffers = buffers;
-    this.isReadByAll = isReadByAll;
   }
 
   /** False if a group was left out in its last turn, so that a successor would read the whole journal. */
@@ -76,7 +73,7 @@ export class GroupCheckpoints {
     const bytesMax = Math.min(LIMITS.checkpointChunkBytes, spareBytes, fits);
     let estimate = 0;
     for (const slot of slots) estimate += slot.sizeBytes;
-    if (estimate > bytesMax || state !== 'enough' || !this.isReadByAll()) return undefined;
+    if (estimate > bytesMax || state !== 'enough') return undefined;
     for (const slot of slots) slot.forgetEnded(now);
     return encodeGroup(seq, slots, bytesMax);
   }

@@ -237,7 +237,7 @@ export class Eviction {
     return votes;
   }
 
-  /** Returns the votes that count, if they are a majority. Versions that don't vote count as processes. */
+  /** Returns the votes that count, if they are a majority. */
   private majorityAmong(
     cast: readonly Compare[],
     living: readonly SeenTerm[],

@@ -112,13 +112,6 @@ describe('slots in the wrong shard', () => {
 
   it.each<[string, (scene: Scene) => void]>([
     ['a process does not reach the new shard', ({ to }) => to.living.delete('other@s1')],
-    [
-      'a process has a version that does not support moves',
-      ({ from }) => {
-        const { formats: _, ...old } = from.living.get('other@s0')!;
-        from.living.set('other@s0', old);
-      },
-    ],
     ['the new shard is in doubt, full or busy', ({ to }) => (to.isReadyForSlots = false)],
     ['the worker cannot read the new shard', ({ to }) => (to.report.isFailing = true)],
     ['a read of the new shard stalls', ({ to }) => (to.report.readingMs = () => LIMITS.stallMs + 1)],

@@ -8,7 +8,7 @@ import type { Term } from '../../../../src/worker/term/term.ts';
 import type { ShardReport } from '../../../../src/worker/shard/shard-report.ts';
 import { SlotView } from '../../../../src/worker/shard/view/slot-view.ts';
 import type { Placement } from '../../../../src/storage/slots/placement/placement.ts';
-import { hashedSuccessorOf, ownerOf } from '../../../../src/storage/slots/rendezvous.ts';
+import { ownerOf } from '../../../../src/storage/slots/rendezvous.ts';
 import {
   encodeRecord,
   encodeTermRecord,
@@ -32,7 +32,14 @@ function termRecord(process: string): TermRecord {
 }
 
 function placed(...terms: readonly string[]): Placement {
-  return { ownerOf: (slot) => ownerOf(slot, terms), successorOf: (dead) => hashedSuccessorOf(dead, terms) };
+  return {
+    ownerOf: (slot) => ownerOf(slot, terms),
+    successorOf: (dead) =>
+      ownerOf(
+        Buffer.from(dead).reduce((sum, byte) => sum + byte, 0),
+        terms,
+      ),
+  };
 }
 
 /**

@@ -1,4 +1,4 @@
-import { expect, it, vi } from 'vitest';
+import { expect, it, vi, onTestFinished } from 'vitest';
 import { arrivedSlot } from '../../../../src/worker/ownership/handover/arrived-slot.ts';
 import type { OwnedSlot } from '../../../../src/worker/term/owned-slot.ts';
 import { Checkpoints } from '../../../../src/worker/term/checkpoints/checkpoints.ts';
@@ -15,6 +15,7 @@ import {
 import { prefixEnd } from '../../../../src/storage/store.ts';
 import { alone } from '../../attached-clients-rig.ts';
 import { acquire, setLimits } from '../../rig.ts';
+import { GroupCheckpoints } from '../../../../src/worker/term/checkpoints/group-checkpoints.ts';
 
 const SLOT = 7;
 
@@ -98,13 +99,7 @@ class Commits {
     slots: 0,
     unmeasuredBytes: 0,
   };
-  readsGroups = false;
-  readonly checkpoints = new Checkpoints(
-    'here',
-    this.space,
-    () => undefined,
-    () => this.readsGroups,
-  );
+  readonly checkpoints = new Checkpoints('here', this.space, () => undefined);
   entryBytes = ENTRY_BYTES;
   groups = 0;
   readonly slots = Array.from({ length: SLOTS }, (_, slot) => {
@@ -154,7 +149,9 @@ class Commits {
   }
 }
 
-it('under an even load each commit deletes little, and the journal stays short', () => {
+it('under an even load each commit deletes little, and without group checkpoints the journal stays short', () => {
+  const covers = vi.spyOn(GroupCheckpoints.prototype, 'coverJournal', 'get').mockReturnValue(false);
+  onTestFinished(() => covers.mockRestore());
   const commits = new Commits();
   commits.run(4 * BUDGET, commits.slots);
   expect(commits.most.deleted).toBe(LIMITS.journalTrimEntries);
@@ -173,8 +170,8 @@ it('deletes all unneeded entries at once when space is low, even without a new e
 });
 
 /** Commits about 8 MB/s. */
-function busyCommits(checkpointBytes: number, readsGroups: boolean): Commits {
-  const commits = Object.assign(new Commits(checkpointBytes), { readsGroups, entryBytes: 16 * ENTRY_BYTES });
+function busyCommits(checkpointBytes: number): Commits {
+  const commits = Object.assign(new Commits(checkpointBytes), { entryBytes: 16 * ENTRY_BYTES });
   commits.run(BUDGET / 16 - 1, commits.slots, 8);
   expect(commits.records).toBe(0);
   commits.run(4 * CYCLE, commits.slots, 8);
@@ -185,17 +182,11 @@ it.each([
   ['a small state keeps about one cycle of journal', 100, 1],
   ['a state that is larger than the journal gets no checkpoints', 1024 * 1024, 0],
 ])('%s', (_, checkpointBytes, checkpointsPerCycle) => {
-  const commits = busyCommits(checkpointBytes, true);
+  const commits = busyCommits(checkpointBytes);
   expect(commits.records / SLOTS / 4).toBeCloseTo(checkpointsPerCycle, 1);
   expect(commits.most.records).toBeLessThanOrEqual(LIMITS.pacedCheckpointsMax);
   expect(commits.most.journal < 1.6 * CYCLE).toBe(checkpointsPerCycle > 0);
   expect(commits.groups / GROUPS / (commits.now / LIMITS.groupCycleMs)).toBeCloseTo(1, 1);
-});
-
-it('beside an older version there are no group checkpoints, so the journal stays short', () => {
-  const commits = busyCommits(100, false);
-  expect(commits.groups).toBe(0);
-  expect(commits.most.journal).toBeLessThan((1.2 * BUDGET) / 16);
 });
 
 /** Commits one small effect at a time, on each slot in turn. */
