@@ -40,6 +40,7 @@ import type { HttpContext } from './ops.ts';
 import { ListScope, type Position } from './list-scope.ts';
 import { type ListedHolder, SessionOwners } from './session-owners.ts';
 import { SessionSearch } from './session-search.ts';
+import { queryTerms } from './term-queries.ts';
 import { readQuery } from '../request-target.ts';
 
 /** After this many steps, a listing returns a shorter page. Each step takes a round trip to the shards. */
@@ -226,15 +227,9 @@ class Listing implements Connection {
     });
     op.connection = this.number;
     op.receivedAt = this.receivedAt;
-    for (const [i, { here, worker, shard, term }] of shares.entries()) {
-      op.id = i;
-      op.queriedShard = shard;
-      if (this.left === 0) return;
-      const outcome = here || term === undefined ? 'here' : routing.forwardList(term, op);
-      if (outcome === 'here') routing.submitTo(worker, op);
-      else if (outcome === 'full') return this.fail('overloaded');
-      else if (outcome !== 'taken') return this.later('shard_unavailable');
-    }
+    const failure = queryTerms(routing, op, shares, () => this.left === 0);
+    if (failure === 'full') this.fail('overloaded');
+    else if (failure === 'noLink') this.later('shard_unavailable');
   }
 
   responses(source: ResponseBytes, from: number, end: number): void {

@@ -8,6 +8,7 @@ import { OpResponse, readResponse, type ResponseBytes } from '../../../../protoc
 import { SESSION_FILTER_BYTES } from '../../../../protocol/binary/session-filter.ts';
 import type { Connection } from '../../../connections/connections.ts';
 import type { HttpContext } from './ops.ts';
+import { queryTerms } from './term-queries.ts';
 
 const response = new OpResponse();
 
@@ -42,13 +43,7 @@ export class SessionSearch implements Connection {
     const op = queryOp({ type: 'sessions', owner });
     op.connection = this.number;
     op.receivedAt = this.receivedAt;
-    for (const [i, { here, worker, shard, term }] of shares.entries()) {
-      op.id = i;
-      op.queriedShard = shard;
-      if (this.left === 0) return;
-      if (here || term === undefined) routing.submitTo(worker, op);
-      else if (routing.forwardList(term, op) !== 'taken') return this.end(undefined);
-    }
+    if (queryTerms(routing, op, shares, () => this.left === 0) !== undefined) this.end(undefined);
   }
 
   responses(source: ResponseBytes, from: number, end: number): void {
