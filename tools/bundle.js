@@ -56,6 +56,7 @@ const ENTRIES = {
 const BUNDLED = [
   '@opentelemetry/api',
   'commander',
+  'get-east-asian-width',
   'jose',
   'pino',
   'pino-pretty',

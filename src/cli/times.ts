@@ -2,30 +2,23 @@
  * How every command reads a time. One with a zone is exact, one without is in this machine's zone, and a day alone
  * begins at midnight UTC, like the days of the audit archive and the keys file.
  */
+import { readIsoTime } from '../platform/iso-time.ts';
 import { quoted } from './client/text.ts';
 import { CommandError, Exit } from './exit.ts';
 
 export const TIME_FORMS = 'a time such as 2026-12-18, 2026-12-18T03:12 (local) or 2026-12-18T03:12:00Z';
 
 const SECONDS_SINCE_1970 = /^\d{9,10}(\.\d+)?$/;
-const DAY = /^\d{4}-\d\d-\d\d/;
-/** RFC 3339 allows leap seconds, but `Date` does not. */
-const LEAP_SECOND = /(?<=:\d\d):60/;
 
 /** Returns ms since 1970, or NaN. */
 export function parseTime(text: string): number {
   if (SECONDS_SINCE_1970.test(text)) return Math.round(1_000 * Number(text));
-  const day = DAY.exec(text)?.[0];
-  // `Date` would take "12/18" for a day of 2001, and February 30 for a day in March.
-  if (day === undefined ? !/\d{4}/.test(text) : !isDay(day)) return NaN;
-  const ms = Date.parse(text.replace(LEAP_SECOND, ':59'));
-  // Times are compared as strings, which needs years of four digits.
-  return DAY.test(new Date(ms).toJSON() ?? '') ? ms : NaN;
+  return Date.parse(readIsoTime(text) ?? '');
 }
 
 /** Whether `text` is a day of the calendar, such as 2026-12-18. */
 export function isDay(text: string): boolean {
-  return new Date(`${text}T00:00:00Z`).toJSON()?.slice(0, 10) === text;
+  return readIsoTime(text)?.slice(0, 10) === text;
 }
 
 /** Returns the time in UTC, in the format of audit events. @throws CommandError */

@@ -18,14 +18,18 @@ it('reads every exact form of a time as the same instant', () => {
       const offset = String(hours).padStart(2, '0');
       for (const text of [
         date.toISOString(),
-        date.toUTCString(),
+        date.toISOString().toLowerCase(),
         String(seconds),
         `${east}+${offset}:00`,
         `${east.replace('T', ' ')}+${offset}00`,
+        `${east.replace('T', ' ')} +${offset}00`,
+        `${east.replace('T', ' ')}+${offset}`,
       ])
         expect(parseTime(text), text).toBe(date.getTime());
     }),
   );
+  expect(parseTime('2026-12-18T04:12+01:00')).toBe(Date.UTC(2026, 11, 18, 3, 12));
+  expect(parseTime('2026-12-18')).toBe(Date.UTC(2026, 11, 18));
   expect(parseTime('2016-12-31T23:59:60Z')).toBe(Date.UTC(2016, 11, 31, 23, 59, 59));
 });
 
@@ -40,6 +44,12 @@ it.each([
   '2026-12-18T25:00',
   '1797563520000',
   '20261218',
+  '2026',
+  'Room 2026',
+  '01/02/2026',
+  '2026-12-18 (maybe)',
+  '2026-12-18 03:12 CST',
+  '9999-12-31T23:59-01:00',
 ])('does not guess what "%s" means', (text) => expect(parseTime(text)).toBeNaN());
 
 it('every command reads a time without a zone locally, and says how', async () => {
@@ -52,6 +62,7 @@ it('every command reads a time without a zone locally, and says how', async () =
   await http.acquire('deploy', { owner: 'night-shift', ttlMs: 600_000 });
   const [{ time }] = (await http.call('GET', '/v1/locks/deploy/history')).body.events;
   const [from, to] = [0, 1].map((more) => new Date(1_000 * (Math.floor(Date.parse(time) / 1_000) + more)));
+  expect((await http.call('GET', '/v1/locks/deploy/history?from=2026-02-30')).status).toBe(400);
   const local = (date: Date): string => date.toLocaleString('sv-SE', { timeZone: TZ });
   const run = (...words: string[]): ReturnType<typeof holdfast> =>
     holdfast(words, folder.path, { TZ, HOLDFAST_URL: server.url });

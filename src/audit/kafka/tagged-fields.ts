@@ -1,6 +1,7 @@
 /**
  * Corrects how the Kafka library skips tagged fields. It takes their count for a length, and so misreads the rest
  * of every response that has one. From Produce 10 and Fetch 16 on, a broker names a partition's new leader in one.
+ * Version 2.15 of the library has the fix, but needs Node 22.
  *
  *   count:uvarint (tag:uvarint size:uvarint bytes)*
  */

@@ -1,4 +1,5 @@
 /** Fits text and tables into the width of a terminal. */
+import { eastAsianWidth } from 'get-east-asian-width';
 
 /** How to shrink a table that is too wide. Columns are named by their headers. */
 export interface Layout {
@@ -13,9 +14,6 @@ const ELLIPSIS = '…';
 /** Optional columns are left out before text gets narrower than this. */
 const READABLE_WIDTH = 14;
 
-/** East Asian scripts and emoji. A narrow character that is counted here only makes its line shorter. */
-const WIDE =
-  /[\u1100-\u115f\u2329\u232a\u2e80-\ua4cf\ua960-\ua97f\uac00-\ud7a3\uf900-\ufaff\ufe10-\ufe6f\uff00-\uff60\uffe0-\uffe6\u{16fe0}-\u{1b2ff}\u{1f200}-\u{1f2ff}\u{20000}-\u{3ffff}\p{Emoji_Presentation}]/u;
 /**
  * Excludes the selector that turns a narrow symbol into a wide emoji, and the soft hyphen, which terminals
  * show.
@@ -27,7 +25,7 @@ export function widthOf(text: string): number {
   if (/^[ -~]*$/.test(text)) return text.length;
   let width = 0;
   for (const character of text) {
-    if (!ZERO_WIDTH.test(character)) width += WIDE.test(character) ? 2 : 1;
+    if (!ZERO_WIDTH.test(character)) width += eastAsianWidth(character.codePointAt(0)!);
   }
   return width;
 }

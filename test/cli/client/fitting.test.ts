@@ -13,6 +13,7 @@ it.each([
   ['한글', 4],
   ['e\u0301', 1],
   ['😀', 2],
+  ['🇩🇪', 2],
   ['❤\ufe0f', 2],
 ])('%s is %i cells wide', (text, width) => expect(widthOf(text)).toBe(width));
 

@@ -2,8 +2,7 @@
 import { spawn, spawnSync } from 'node:child_process';
 import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { Etcd3 } from 'etcd3';
-import { AlarmAction, AlarmType } from 'etcd3/lib/rpc.js';
+import { AlarmAction, AlarmType, Etcd3 } from 'etcd3';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type EtcdCluster, type EtcdOptions, startEtcd } from '../../../src/cli/dev/servers/etcd.ts';
 import { freePorts } from '../../../src/cli/dev/servers/ports.ts';

@@ -10,9 +10,10 @@ import type { Readable } from 'node:stream';
 import { checkServerIdentity } from 'node:tls';
 import { type CallOptions, type ChannelCredentials, credentials, Metadata, status } from '@grpc/grpc-js';
 import type { ServiceError } from '@grpc/grpc-js';
+import { AlarmAction, AlarmType, ClusterClient, KVClient, MaintenanceClient } from 'etcd3';
+import type { IAlarmMember, ICallable, IMember, ISnapshotResponse, IStatusResponse } from 'etcd3';
+// The package doesn't export its connection to one member, so package.json names an exact version.
 import { Host } from 'etcd3/lib/connection-pool.js';
-import { AlarmAction, AlarmType, ClusterClient, KVClient, MaintenanceClient } from 'etcd3/lib/rpc.js';
-import type { IAlarmMember, ICallable, IMember, ISnapshotResponse, IStatusResponse } from 'etcd3/lib/rpc.js';
 import { LIMITS } from '../../../platform/limits.ts';
 import type { EtcdMember } from '../member.ts';
 

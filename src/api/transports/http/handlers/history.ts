@@ -12,6 +12,7 @@ import {
   NoAuditLog,
   type Query,
 } from '../../../../audit/query.ts';
+import { readIsoTime } from '../../../../platform/iso-time.ts';
 import { LIMITS } from '../../../../platform/limits.ts';
 import { checkName } from '../../../../protocol/field-checks.ts';
 import type { Routing } from '../../../../cluster/routing/routing.ts';
@@ -27,8 +28,6 @@ interface HistoryContext {
 type Range = Pick<Query, 'from' | 'to' | 'limit' | 'cursor'>;
 
 const PARAMETERS = ['from', 'to', 'limit', 'cursor'];
-/** RFC 3339 allows leap seconds, but `Date` does not. */
-const LEAP_SECOND = /(?<=:\d\d):60/;
 /** The published pattern of cursors has only two numbers, so the log's id is in the upper digits of the first. */
 const GROUPS_PER_LOG = 1e9;
 const NO_LOG =
@@ -104,10 +103,9 @@ function readRange(exchange: Exchange, given: ReadonlyMap<string, string>): Rang
 function readTime(exchange: Exchange, given: ReadonlyMap<string, string>, name: string): string | undefined {
   const text = given.get(name);
   if (text === undefined) return undefined;
-  const time = /^\d{4}-\d\d-\d\d/.test(text) ? Date.parse(text.replace(LEAP_SECOND, ':59')) : NaN;
-  if (!Number.isNaN(time)) return new Date(time).toISOString();
-  exchange.problem(`query/${name}`, 'must be a time such as 2026-12-18T03:12:00Z');
-  return undefined;
+  const time = readIsoTime(text);
+  if (time === undefined) exchange.problem(`query/${name}`, 'must be a time such as 2026-12-18T03:12:00Z');
+  return time;
 }
 
 function writeCursor({ log = 0, group, skip }: LogCursor): string {
