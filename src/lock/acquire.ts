@@ -84,7 +84,7 @@ function retryAcquire(decision: Decision, row: number, op: Op, out: Outcome): vo
   const { slot } = decision;
   const { claims } = slot;
   if (
-    !claims.hasPrincipal(row, op.bytes, op.principalAt, op.principalLength) ||
+    !claims.isOpenTo(row, op) ||
     claims.mode(row) !== op.mode ||
     !claims.hasOptionsOf(row, op) ||
     !hasSameSession(decision, row, op) ||

@@ -1,6 +1,6 @@
 /**
- * Ops on existing claims, in all their forms: renew, downgrade, release, get, verify,
- * cancel and force. A token is valid only together with its principal.
+ * Ops on existing claims, in all their forms: renew, adopt, downgrade, release, get, verify,
+ * cancel and force. A token is valid only together with its principal (`isOpenTo`).
  */
 import { LIMITS } from '../platform/limits.ts';
 import { KindFlag, Mode, type Op } from '../platform/op.ts';
@@ -15,7 +15,7 @@ import { EndReason, RowKind, WithdrawReason } from './table/row-kinds.ts';
 import { mustRememberToken } from './table/rows.ts';
 import { endExpired } from './end-expired.ts';
 import type { Slot } from './slot.ts';
-import { addRow, findToken, makeShared, withdraw } from './transitions.ts';
+import { addRow, findToken, makeShared, replaceToken, withdraw } from './transitions.ts';
 import { type Decision, listen } from './decision.ts';
 
 export function renew(decision: Decision, found: number, op: Op, out: Outcome): void {
@@ -25,11 +25,41 @@ export function renew(decision: Decision, found: number, op: Op, out: Outcome): 
   if (claims.stub(row) !== 0) return out.reject('session_bound');
   renewRow(decision, row, op);
   if (op.metadataLength > 0) decision.notifyWatchers(row);
-  claims.disarm(row);
-  listen(decision.slot, row, op);
+  restartTtl(decision, row, op, out);
+}
+
+function restartTtl({ slot }: Decision, row: number, op: Op, out: Outcome): void {
+  slot.claims.disarm(row);
+  listen(slot, row, op);
   out.status = 200;
   out.armable = true;
-  out.setClaim(claims, row);
+  out.setClaim(slot.claims, row);
+}
+
+/**
+ * Replaces the token of a claim and renews it, so of several ops with the same old token only the first succeeds. A
+ * retry finds the new token. It leaves the TTL alone, which the adopter may have changed since.
+ */
+export function adopt(decision: Decision, found: number, op: Op, out: Outcome): void {
+  const { slot, effects, now } = decision;
+  const { claims } = slot;
+  const { bytes, ownerAt: newAt, ownerLength: newLength } = op;
+  const old = findByToken(decision, found, op);
+  const lock = claims.find(bytes, op.keyAt, op.keyLength, op.hash | 0);
+  const adopted = findToken(slot, lock, bytes, newAt, newLength);
+  if (old !== 0 && adopted !== 0) return out.reject('idempotency_mismatch');
+  const isRetry = adopted !== 0 && claims.isOpenTo(adopted, op);
+  const row = visibleHolder(slot, isRetry ? endIfExpired(decision, adopted) : old)[0];
+  if (row === undefined) return out.reject('not_held');
+  if (claims.stub(row) !== 0) return out.reject('session_bound');
+  if (isRetry) return restartTtl(decision, row, op, out);
+  // The adopter has given up, and its release has overtaken this op.
+  if (slot.hasEnded(op.hash | 0, bytes, newAt, newLength, now)) return out.reject('not_held');
+  decision.nextNumber();
+  const renamed = replaceToken(slot, row, bytes.subarray(newAt, newAt + newLength), now);
+  if (op.ttlMs !== 0) claims.setTtlMs(renamed, op.ttlMs);
+  effects.adopted(slot, renamed);
+  restartTtl(decision, renamed, op, out);
 }
 
 /**
@@ -227,7 +257,7 @@ function findByToken(decision: Decision, found: number, op: Op): number {
   const { slot } = decision;
   const lock = endExpired(decision, found, op);
   const row = findToken(slot, lock, op.bytes, op.tokenAt, op.tokenLength);
-  if (row === 0 || !slot.claims.hasPrincipal(row, op.bytes, op.principalAt, op.principalLength)) return 0;
+  if (row === 0 || !slot.claims.isOpenTo(row, op)) return 0;
   return endIfExpired(decision, row);
 }
 

@@ -5,7 +5,7 @@
  *             granted              released, expired, forced, or session ended
  *    free ────────────► held ─────────────────────────► free, token remembered
  *     ▲                  │ ▲                              │
- *     │                  └─┘ renewed, downgraded          ├─ a waiter is next ─► held by it (queue.ts)
+ *     │                  └─┘ renewed, downgraded, adopted ├─ a waiter is next ─► held by it (queue.ts)
  *     └──────────────────────── delay over ◄── delayed ◄──┘ only if not released
  *
  *    held:  unarmed  the grant or renewal is not committed yet: the claim can't expire
@@ -24,7 +24,7 @@ import { Kind, type Op } from '../platform/op.ts';
 import { acquire } from './acquire.ts';
 import { EFFECT_BYTES_MAX, type EffectWriter } from './journal/effects.ts';
 import { closeWithClaims, endOneClaim } from './endings.ts';
-import { cancel, downgrade, force, get, heldFor, release, renew, verify } from './claim-ops.ts';
+import { adopt, cancel, downgrade, force, get, heldFor, release, renew, verify } from './claim-ops.ts';
 import { Outcome } from './outcome.ts';
 import { detachWaiter, finishDelay, expireWaiter, grantWaiting } from './queue.ts';
 import { EndReason, RowKind } from './table/row-kinds.ts';
@@ -67,6 +67,9 @@ export function apply(
       break;
     case Kind.downgrade:
       downgrade(decision, row, op, out);
+      break;
+    case Kind.adopt:
+      adopt(decision, row, op, out);
       break;
     case Kind.get:
       get(decision, row, op, out);

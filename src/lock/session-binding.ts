@@ -63,8 +63,7 @@ export function canBind(decision: Decision, op: Op, out: Outcome): boolean {
     // `endExpired` may have closed the stub.
     if (!claims.exists(bindings.stub)) bindings.stub = 0;
     bindings.needsStub = bindings.stub === 0 && mayCreateStub(decision, op);
-    const isOwnStub =
-      bindings.stub !== 0 && claims.hasPrincipal(bindings.stub, op.bytes, op.principalAt, op.principalLength);
+    const isOwnStub = bindings.stub !== 0 && claims.isOpenTo(bindings.stub, op);
     if (!isOwnStub && !bindings.needsStub) out.reject('session_ended');
     else if (isOwnStub && boundCount(arena, bindings.stub) >= LIMITS.sessionLocksMax)
       out.reject('quota_exceeded');

@@ -165,5 +165,5 @@ function endIfExpired(decision: Decision, row: number): number {
  */
 function mayUse({ slot: { claims } }: Decision, row: number, op: Op): boolean {
   if (hasLostPrincipal(claims, row)) return claims.principalLength(row) === op.principalLength;
-  return claims.hasPrincipal(row, op.bytes, op.principalAt, op.principalLength);
+  return claims.isOpenTo(row, op);
 }

@@ -4,7 +4,7 @@
  * replayed slot has the same state as the original. Only the machine sets times.
  */
 import { BATCH_KEY, Mode, SESSION_KEY, STUB_KEY } from '../platform/op.ts';
-import type { ClaimSource } from './table/row-fields.ts';
+import { ClaimSource } from './table/row-fields.ts';
 import { ContendedLock } from './table/contended-lock.ts';
 import { addStub, bindRow, boundCount, boundRows, removeStub, unbindRow } from './table/stubs.ts';
 import { type SessionSlot, SessionSlots } from './session-state/session-slots.ts';
@@ -76,6 +76,64 @@ export function promote(slot: Slot, row: number, fencingToken: number): void {
 /** Turns an exclusive claim into a shared one. It keeps its fencing token and its times. */
 export function makeShared({ claims }: Slot, row: number): void {
   claims.setFlags(row, claims.flags(row) | (Mode.shared * MODE_UNIT));
+}
+
+/**
+ * Gives a claim that has no stub another token, and ends the old one. The length of the token is part of the row's
+ * layout, so the claim gets a new row, which is returned. It has no listener, and the caller must arm it.
+ */
+export function replaceToken(slot: Slot, row: number, token: Uint8Array, now: number): number {
+  const { claims, arena } = slot;
+  const source = copyWithToken(slot, row, token);
+  const claim = { kind: RowKind.claim, number: claims.fencingToken(row), ttlMs: claims.ttlMs(row) };
+  const keyed = (claims.flags(row) & RowFlag.keyed) !== 0;
+  const [grantedAt, promisedUntil] = [claims.grantedAt(row), claims.promisedUntil(row)];
+  const armings = arena.armings(row - arena.base);
+  slot.rememberToken(row, now);
+  removeRow(slot, row);
+  const added = addRow(slot, source, claim, { keyed, stub: 0, batch: 0 });
+  claims.setGrantedAt(added, grantedAt);
+  arena.setPromisedUntil(added - arena.base, promisedUntil);
+  // The renewals in flight will arm the old row, if it still has this fencing token.
+  if (added === row) for (let i = 0; i < armings; i++) claims.disarm(added);
+  const contendedLock = slot.contendedLockOf(added);
+  if (contendedLock !== undefined) sortRows(slot, contendedLock.holders);
+  return added;
+}
+
+function copyWithToken({ claims }: Slot, row: number, token: Uint8Array): RowSource {
+  const part = (at: number, length: number): Uint8Array => claims.bytes.subarray(at, at + length);
+  const key = part(claims.keyAt(row), claims.keyLength(row));
+  const owner = part(claims.ownerAt(row), claims.ownerLength(row));
+  const principal = part(claims.principalAt(row), claims.principalLength(row));
+  const metadata = part(claims.metadataAt(row), claims.metadataLength(row));
+  const ownerAt = key.length + token.length;
+  return Object.assign(
+    new ClaimSource(Uint8Array.of(...key, ...token, ...owner, ...principal, ...metadata)),
+    {
+      hash: claims.hash(row),
+      keyLength: key.length,
+      tokenAt: key.length,
+      tokenLength: token.length,
+      ownerAt,
+      ownerLength: owner.length,
+      principalAt: ownerAt + owner.length,
+      principalLength: principal.length,
+      metadataAt: ownerAt + owner.length + principal.length,
+      metadataLength: metadata.length,
+      mode: claims.mode(row),
+      limit: claims.limit(row),
+      permits: claims.permits(row) === 1 ? 0 : claims.permits(row),
+      lockDelayMs: claims.lockDelayMs(row),
+    },
+  );
+}
+
+/** Puts the holders or waiters of a lock back into the order of their numbers, after one was added again. */
+export function sortRows(slot: Slot, rows: Set<number>): void {
+  const sorted = slot.sortByNumber([...rows]);
+  rows.clear();
+  for (const row of sorted) rows.add(row);
 }
 
 /**

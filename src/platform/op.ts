@@ -40,14 +40,16 @@ export const Kind = {
   /** Grants the claims of an atomic batch in one step. */
   confirm: 19,
 
-  /** Turns an exclusive claim into a shared one. Public; it is last because kinds are never renumbered. */
+  /** Turns an exclusive claim into a shared one. Public, like the following kinds: kinds are never renumbered. */
   downgrade: 20,
+  /** Replaces the token of a claim, and renews it. `owner` is the new token, in its stored form. */
+  adopt: 21,
 } as const;
 export type Kind = (typeof Kind)[keyof typeof Kind];
 
 /** The gap in `Kind` between `list` and `cancel`. The front handles pings, so no op has this kind. */
 export const PING = 7;
-export const KIND_MAX = Kind.downgrade;
+export const KIND_MAX = Kind.adopt;
 
 function setOf(...kinds: Kind[]): number {
   return kinds.reduce<number>((bits, kind) => bits | (1 << kind), 0);
@@ -57,6 +59,7 @@ const UPKEEP_KINDS = setOf(
   Kind.renew,
   Kind.release,
   Kind.downgrade,
+  Kind.adopt,
   Kind.cancel,
   Kind.sessionRenew,
   Kind.sessionEnd,
@@ -102,6 +105,7 @@ export const KIND_NAMES = [
   'stub.end',
   'confirm',
   'downgrade',
+  'adopt',
 ] as const;
 
 export const Mode = { exclusive: 0, shared: 1, semaphore: 2 } as const;
@@ -362,7 +366,7 @@ export class Op {
 
   /** Whether the previous release could not read the op or its effect (upgrade-gate.ts). */
   get needsFinalUpgrade(): boolean {
-    return false;
+    return this.kind === Kind.adopt;
   }
 
   /** Whether the op has none of the optional fields. */

@@ -2,9 +2,9 @@
  * Validates names, lock tokens, owners, metadata and other fields as bytes (docs/reference/api.md). All
  * protocols share these checks. Each returns '' or an error message that says what is allowed.
  */
-import { isUtf8 } from 'node:buffer';
+import { Buffer, isUtf8 } from 'node:buffer';
 import { LIMITS } from '../platform/limits.ts';
-import { Kind } from '../platform/op.ts';
+import { Kind, type Op } from '../platform/op.ts';
 import { copyWords, hasUnprintableByte, viewOf } from '../platform/byte-ranges.ts';
 
 const NAME_LENGTH = `a lock name must have 1–${LIMITS.nameBytesMax} bytes`;
@@ -78,6 +78,16 @@ export function checkToken(bytes: Uint8Array, at: number, length: number): strin
   }
 }
 
+/** Checks the new token of an adopt. */
+export function checkNewToken({ bytes, tokenAt, tokenLength, ownerAt, ownerLength }: Op): string {
+  const [old, next] = [
+    bytes.subarray(tokenAt, tokenAt + tokenLength),
+    bytes.subarray(ownerAt, ownerAt + ownerLength),
+  ];
+  if (Buffer.compare(old, next) === 0) return 'the new lock token must differ from the old one';
+  return checkToken(bytes, ownerAt, ownerLength);
+}
+
 /** Session ids have the same format as lock tokens, and the same stored form. */
 export function checkSessionId(bytes: Uint8Array, at: number, length: number): string {
   return checkToken(bytes, at, length) === '' ? '' : SESSION_ID;
@@ -107,7 +117,7 @@ export function isSessionKind(kind: number): boolean {
 
 /** Whether ops of this kind must present the lock token of a claim. */
 export function needsLockToken(kind: number): boolean {
-  return kind === Kind.renew || kind === Kind.release || kind === Kind.downgrade;
+  return kind === Kind.renew || kind === Kind.release || kind === Kind.downgrade || kind === Kind.adopt;
 }
 
 export function checkOwner(bytes: Uint8Array, at: number, length: number): string {

@@ -8,6 +8,7 @@ import { startRig } from './rig/rig.ts';
 import { rejecting } from './rig/fate.ts';
 
 const lockToken = TOKEN;
+const ADOPTER = '11112233-4455-4677-8899-aabbccddeeff';
 const OTHER = 'another-token-of-22-ch';
 const sessionId = 'a-session-id-of-22-chars';
 const metadata = { job: 'ü' };
@@ -38,6 +39,15 @@ const STEPS: readonly Step[] = [
   [410, { op: 'release', name: 'a', lockToken }],
   [410, { op: 'downgrade', name: 'a', lockToken }],
   [410, { op: 'acquire', name: 'a', lockToken }],
+  [201, { op: 'acquire', name: 'job', lockToken, owner: 'me' }],
+  [400, { op: 'adopt', name: 'job', lockToken }],
+  [400, { op: 'adopt', name: 'job', lockToken, newLockToken: lockToken }],
+  [400, { op: 'adopt', name: 'job', lockToken, newLockToken: 'short' }],
+  [200, { op: 'adopt', name: 'job', lockToken, newLockToken: ADOPTER, ttlMs: 400_000 }],
+  [200, { op: 'adopt', name: 'job', lockToken, newLockToken: ADOPTER }],
+  [410, { op: 'adopt', name: 'job', lockToken, newLockToken: OTHER }],
+  [410, { op: 'release', name: 'job', lockToken }],
+  [204, { op: 'release', name: 'job', lockToken: ADOPTER }],
   [201, { op: 'acquire', ...semaphore, lockToken, permits: 3 }],
   [409, { op: 'acquire', ...semaphore, permits: 3 }],
   [409, { op: 'downgrade', name: 'pool', lockToken }],
@@ -87,7 +97,7 @@ function comparable(response: Fields, request: ApiRequest): unknown {
     // JSON shows a holder without an owner as "".
     if (field === 'owner' && value === '') return undefined;
     if (field === 'lockToken' || field === 'sessionId') {
-      if (value === request[field]) return undefined;
+      if (value === (request.newLockToken ?? request[field])) return undefined;
       return request.idempotencyKey === undefined ? 'generated' : value;
     }
     return field.endsWith('Ms') && field !== 'ttlMs' ? 'a time' : value;

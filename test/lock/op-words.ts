@@ -23,6 +23,8 @@ export interface OpWords {
    * batches work the same way.
    */
   readonly token?: string;
+  /** Of an adopt. */
+  readonly newToken?: string;
   readonly ttlMs?: number;
   readonly owner?: string;
   readonly metadata?: string;
@@ -95,7 +97,7 @@ export function opOf(words: OpWords): Op {
   const texts = [
     key,
     words.token === undefined ? NOTHING : tokenBytes(words.token),
-    encoder.encode(words.owner ?? ''),
+    words.newToken === undefined ? encoder.encode(words.owner ?? '') : tokenBytes(words.newToken),
     encoder.encode(words.metadata ?? ''),
     words.session === undefined || isStub ? NOTHING : tokenBytes(words.session),
     encoder.encode(words.principal ?? ''),

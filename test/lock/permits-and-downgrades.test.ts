@@ -98,7 +98,9 @@ describe('a downgrade', () => {
   it('needs the token and principal of a holder', () => {
     run('acquire', 'a', { principal: 'p' });
     run('acquire', 'waiter', waits(1));
-    expect(['a', 'waiter', 'other'].map((token) => run('downgrade', token).status)).toEqual([410, 410, 410]);
+    expect(
+      ['a', 'waiter', 'other'].map((token) => run('downgrade', token, { principal: 'q' }).status),
+    ).toEqual([410, 410, 410]);
   });
 
   it('is rejected for a semaphore', () => {

@@ -25,7 +25,7 @@ const names = () => rowsOf(rig.slot).flatMap(({ kind, name }) => (kind === 'clai
 
 describe('a session in its own slot', () => {
   it('is opened once, renewed, read, and ended permanently', () => {
-    expect(run('sessionOpen', { session: S, ttlMs: 5_000, owner: 'me' })).toMatchObject({
+    expect(run('sessionOpen', { session: S, ttlMs: 5_000, owner: 'me', principal: 'q' })).toMatchObject({
       status: 201,
       ttlMs: 5_000,
       armable: true,
@@ -81,7 +81,7 @@ describe('a session in its own slot', () => {
 describe('a claim of a session', () => {
   it('needs a stub, which only an op with the newStub flag may create', () => {
     expect(take('a', '1', { session: S })).toMatchObject({ code: 'session_ended', changed: false });
-    expect(take('a', '1', { ...onS, ttlMs: 5_000 })).toMatchObject({
+    expect(take('a', '1', { ...onS, ttlMs: 5_000, principal: 'q' })).toMatchObject({
       status: 201,
       ttlMs: 5_000,
       armable: false,

@@ -52,7 +52,7 @@ test('a pending claim ends, its batch fails, and the next waiter gets the lock',
 
 test.each<[string, OpWords[], Partial<OpWords>]>([
   ['with sentOnce', [], { flags: ['sentOnce'] }],
-  ["of another principal's claim", [ACQUIRE], { principal: 'stranger' }],
+  ["of another principal's claim", [{ ...ACQUIRE, principal: 'holder' }], { principal: 'stranger' }],
 ])('a release %s writes nothing', (_, before, options) => {
   const rig = new SlotRig();
   for (const op of before) rig.run(op);

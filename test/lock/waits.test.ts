@@ -15,7 +15,7 @@ beforeEach(() => {
 const token = (i: number | string): string => `uuid:${i}`;
 
 function take(i: number | string, more: Partial<OpWords> = {}): OpResult {
-  return rig.run({ kind: 'acquire', name: 'n', token: token(i), ...more });
+  return rig.run({ kind: 'acquire', name: 'n', token: token(i), principal: 'q', ...more });
 }
 function wait(i: number, more: Partial<OpWords> = {}): OpResult {
   return take(i, { waitMs: 60_000, connection: 1, attempt: i, ...more });

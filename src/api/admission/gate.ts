@@ -6,6 +6,7 @@
  *      … a frame or batch may wait for its verdict (overload/)
  *      … the transport parses the request, and rejects it if it is malformed
  *   2  rights    the key doesn't allow this op or name     forbidden
+ *      name      an acquire spells out the first place     bad_request
  *   3  stall     it may have waited during a stall         overloaded          except releases
  *   4  stop      the process stops, or is cut off          draining, or shard_unavailable (restrictions.ts)
  *   5  overload  its workers are too far behind            overloaded          except upkeep
@@ -17,6 +18,7 @@
 import type { ErrorCode } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { boundFor, isUpkeep, Kind, KIND_MAX, type Op, PING } from '../../platform/op.ts';
+import type { Places } from '../../storage/slots/places.ts';
 import type { Connections } from '../connections/connections.ts';
 import type { Identity } from '../identity/identity.ts';
 import type { Rejections } from '../identity/rejections.ts';
@@ -37,6 +39,8 @@ export interface GateSettings {
   readonly connections: Pick<Connections, 'full'>;
   readonly quotas: SocketQuotas;
   readonly rejections: Rejections;
+  /** undefined if the cluster has no places. */
+  readonly places?: Places | undefined;
   /** The restriction in force while the process stops or is cut off. */
   restriction(): Restriction | undefined;
   /** True from the moment at which a stopping process sends its clients away. */
@@ -84,12 +88,14 @@ export class Gate {
   readonly overload: Overload;
   private readonly settings: GateSettings;
   private readonly connections: GateSettings['connections'];
+  private readonly places: Places | undefined;
   private httpMissAt = -Infinity;
 
   constructor(settings: GateSettings) {
     this.settings = settings;
     this.overload = settings.overload;
     this.connections = settings.connections;
+    this.places = settings.places;
   }
 
   /** Step 1, as of the request's arrival. If it is `excess`, respond with `rate_limited` and the rate's `waitMs`. */
@@ -108,6 +114,14 @@ export class Gate {
   rejectionOf(op: Op, arrival: Arrival): Rejection | undefined {
     const { identity, restriction } = arrival;
     if (!identity.permits(op)) return { code: 'forbidden', detail: identity.reject(op) };
+    if (this.places !== undefined && op.kind === Kind.acquire) {
+      const detail = this.places.checkAcquired(
+        op.bytes,
+        op.keyAt + op.namespaceLength,
+        op.keyAt + op.keyLength,
+      );
+      if (detail !== '') return { code: 'bad_request', detail };
+    }
     if (restriction !== undefined && !restriction.allows(op.kind)) {
       if (restriction === MAYBE_STALE) this.overload.report.count('stall');
       arrival.wasTurnedAway ||= restriction.code === 'draining';
@@ -159,7 +173,8 @@ export class Gate {
   ): Arrival | undefined {
     const { overload } = this;
     const { kind, receivedAt } = op;
-    const isJudged = isUpkeep(kind) && kind !== Kind.downgrade && receivedAt - this.httpMissAt < HTTP_MISS_MS;
+    const isCounted = kind === Kind.downgrade || kind === Kind.adopt;
+    const isJudged = isUpkeep(kind) && !isCounted && receivedAt - this.httpMissAt < HTTP_MISS_MS;
     const needsFlow = isJudged || this.connections.full(1) || (overload.isShedding && !isUpkeep(kind));
     const arrival = new Arrival(identity, needsFlow ? flowOf() : NO_FLOW, 1);
     arrival.receivedAt = receivedAt;

@@ -26,6 +26,7 @@ const ABILITY_OF_KIND = new Map<number, Ability>([
   [Kind.renew, 'lock'],
   [Kind.release, 'lock'],
   [Kind.downgrade, 'lock'],
+  [Kind.adopt, 'lock'],
   [Kind.get, 'read'],
   [Kind.verify, 'read'],
   [Kind.watch, 'read'],

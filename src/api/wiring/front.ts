@@ -92,6 +92,7 @@ export class Front {
     this.gate = new Gate({
       overload: core.overload,
       connections: core.connections,
+      places,
       quotas: core.socketQuotas,
       rejections: dependencies.auth.rejections,
       restriction: () => core.restriction ?? core.health.cutOff,

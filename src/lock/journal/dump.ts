@@ -69,6 +69,7 @@ export type EffectDescription = { readonly slot: number; readonly number: number
   | ({ readonly fencingToken: number; readonly hash: string } & (
       | { readonly effect: 'renewed'; readonly ttlMs: number; readonly metadata?: string }
       | { readonly effect: 'ended' | 'withdrawn' | 'closed'; readonly reason: string }
+      | { readonly effect: 'adopted'; readonly ttlMs: number; readonly tokenFingerprint: string }
       | { readonly effect: 'promoted' | 'confirmed' | 'downgraded' }
       | {
           readonly effect: 'cleared';
@@ -139,6 +140,10 @@ function describeEffect(effect: Effect): EffectDescription {
       return { ...where, effect: 'confirmed', ...meant };
     case EffectKind.downgraded:
       return { ...where, effect: 'downgraded', ...meant };
+    case EffectKind.adopted: {
+      const tokenFingerprint = fingerprintText(effect.hash, effect.bytes, effect.tokenAt, effect.tokenLength);
+      return { ...where, effect: 'adopted', ...meant, ttlMs: effect.ttlMs, tokenFingerprint };
+    }
     case EffectKind.cleared:
       return { ...where, effect: 'cleared', ...meant, ...describeCleared(effect) };
     default:

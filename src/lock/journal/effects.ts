@@ -16,6 +16,7 @@
  *   confirmed := meant                                      a batch
  *   joined    := meant slot:varint                          a slot of a session
  *   downgraded := meant                                     an exclusive claim becomes shared
+ *   adopted   := meant ttlMs:varint tokenLength:u8 token    a claim gets another token
  *   meant     := hash:u32 back:varint
  *
  * An effect states the result of a decision, not the request. So a replay needs none of
@@ -61,6 +62,7 @@ export const EffectKind = {
   joined: 11,
   /** Readers of format 1 of claims reject this kind. */
   downgraded: 12,
+  adopted: 13,
 } as const;
 
 export const ClearedFlag = {
@@ -200,6 +202,16 @@ export class EffectWriter extends ByteWriter {
   downgraded(slot: Slot, row: number): void {
     this.trail?.downgraded(slot, row);
     this.meant(EffectKind.downgraded, slot, row);
+  }
+
+  /** Call this after the row has got its new token and TTL. The audit trail shows a renewal. */
+  adopted(slot: Slot, row: number): void {
+    const { claims } = slot;
+    this.trail?.renewed(slot, row);
+    this.meant(EffectKind.adopted, slot, row, 6 + LIMITS.tokenBytesMax);
+    this.varint(claims.ttlMs(row));
+    this.u8(claims.tokenLength(row));
+    this.copyWords(claims.arena.view, claims.tokenAt(row), claims.tokenLength(row));
   }
 
   ended(slot: Slot, row: number, reason: EndReason): void {
@@ -375,6 +387,13 @@ function readEffect(): void {
     case EffectKind.downgraded:
       rejectFlags(flags, headAt);
       return readMeant();
+    case EffectKind.adopted:
+      rejectFlags(flags, headAt);
+      readMeant();
+      effect.ttlMs = readTtl(reader);
+      effect.tokenLength = reader.varint('tokenLength', 1, LIMITS.tokenBytesMax);
+      effect.tokenAt = reader.skip(effect.tokenLength);
+      return;
     case EffectKind.cleared:
       return readCleared(flags, headAt);
     case EffectKind.opened:

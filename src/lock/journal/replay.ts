@@ -24,6 +24,7 @@ import {
   openStub,
   permitsOf,
   promote,
+  replaceToken,
   setSessionSlot,
   type StubKind,
   stubKindOf,
@@ -144,6 +145,12 @@ function applyToRow(slot: Slot, row: number, effect: Effect, now: number): boole
       if (kind !== RowKind.claim || claims.mode(row) !== Mode.exclusive) return false;
       makeShared(slot, row);
       return true;
+    case EffectKind.adopted: {
+      if (kind !== RowKind.claim || !claims.hasOwnTime(row)) return false;
+      const token = effect.bytes.subarray(effect.tokenAt, effect.tokenAt + effect.tokenLength);
+      claims.setTtlMs(replaceToken(slot, row, token, now), effect.ttlMs);
+      return true;
+    }
     case EffectKind.ended:
       if (kind === RowKind.delay) endDelay(slot, row);
       else if (kind === RowKind.claim) endClaim(slot, row, effect.reason as EndReason, now);

@@ -2,11 +2,11 @@
  * Takes back effects that were decided but may never be committed, newest first. An effect says which row it
  * added, and `EffectWriter.oldRows` has the rows that it changed or removed.
  *
- * Rare effects can't be undone: forced releases, lock delays, and changes of existing sessions and atomic batches.
+ * Rare effects can't be undone: forced releases, adoptions, lock delays, and changes of existing sessions and atomic batches.
  */
 import type { Slot } from '../slot.ts';
 import { RowKind, WithdrawReason } from '../table/row-kinds.ts';
-import { dropStub, removeRow } from '../transitions.ts';
+import { dropStub, removeRow, sortRows } from '../transitions.ts';
 import { type Effect, EffectKind, type EffectWriter, readEffects } from './effects.ts';
 import { loadRow } from './replay.ts';
 
@@ -103,9 +103,5 @@ function restoreRow(slot: Slot, old: Effect | undefined): number {
 /** Restored rows were added last, but holders and waiters belong in the order of their numbers. */
 function restoreOrder(slot: Slot): void {
   for (const { holders, waiters } of new Set(slot.extras.contendedLocks.values()))
-    for (const rows of [holders, waiters]) {
-      const sorted = slot.sortByNumber([...rows]);
-      rows.clear();
-      for (const row of sorted) rows.add(row);
-    }
+    for (const rows of [holders, waiters]) sortRows(slot, rows);
 }

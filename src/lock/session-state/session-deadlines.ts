@@ -73,11 +73,13 @@ export class SessionDeadlines {
   private lastId = 0;
 
   find(shard: number, name: StubName): SessionDeadline | undefined {
-    const length = name.keyLength + name.principalLength;
     for (let one = this.byHash.get(hashOf(name)); one !== undefined; one = one.next) {
       if (one.shard !== shard || one.keyLength !== name.keyLength) continue;
-      if (one.principalLength === name.principalLength && equalWords(one.view, 0, name.view, name.at, length))
-        return one;
+      // As in `ClaimTable.isOpenTo`. With two deadlines, a renewal would miss the stubs that are linked to the other.
+      const comparesPrincipals = one.principalLength > 0 && name.principalLength > 0;
+      if (comparesPrincipals && one.principalLength !== name.principalLength) continue;
+      const length = name.keyLength + (comparesPrincipals ? name.principalLength : 0);
+      if (equalWords(one.view, 0, name.view, name.at, length)) return one;
     }
     return undefined;
   }

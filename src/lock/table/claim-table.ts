@@ -147,9 +147,17 @@ export class ClaimTable extends RowFields {
     );
   }
 
-  hasPrincipal(row: number, bytes: Uint8Array, at: number, length: number): boolean {
-    if (length !== this.principalLength(row)) return false;
-    return length === 0 || equalWords(this.arena.view, this.principalAt(row), viewOf(bytes), at, length);
+  /**
+   * Whether a caller who knows the row's secret may use it. Only two different principals exclude each other: while
+   * API keys are being turned on, a row may have none, or its holder may reach a process that still has no keys.
+   */
+  isOpenTo(row: number, caller: Pick<ClaimSource, 'bytes' | 'principalAt' | 'principalLength'>): boolean {
+    const { bytes, principalAt, principalLength: length } = caller;
+    const own = this.principalLength(row);
+    if (own === 0 || length === 0) return true;
+    return (
+      own === length && equalWords(this.arena.view, this.principalAt(row), viewOf(bytes), principalAt, length)
+    );
   }
 
   hasKey(row: number, bytes: Uint8Array, at: number, length: number): boolean {

@@ -17,7 +17,7 @@ import { type ResourceUse, resourceUses } from './space.ts';
 const ERRORS = Object.entries(CODES);
 /** Op kinds from this index to `confirm` are internal steps that only fronts send. Clients never see them. */
 const INNER_KINDS_FROM = KIND_NAMES.indexOf('session.join');
-const CLIENT_KINDS = [...KIND_NAMES.keys()].slice(1, INNER_KINDS_FROM).concat(Kind.downgrade);
+const CLIENT_KINDS = [...KIND_NAMES.keys()].slice(1, INNER_KINDS_FROM).concat(Kind.downgrade, Kind.adopt);
 /** The ops that never wait for another client's lock, so that their duration is the service's own. */
 export const LATENCY_KINDS: readonly number[] = [Kind.renew, Kind.release, Kind.get, Kind.verify];
 

@@ -151,6 +151,7 @@ function isPlausible(op: Op): boolean {
   if (op.kind === Kind.list) return op.tokenLength <= LIMITS.tokenBytesMax;
   if (op.keyLength === 0 || (op.ttlMs !== 0 && checkTtl(op.ttlMs) !== '')) return false;
   if (!isTokenLength(op.tokenLength)) return false;
+  if (op.kind === Kind.adopt) return op.ownerLength !== 0 && isTokenLength(op.ownerLength);
   if (op.kind > Kind.list) return true;
   if (op.tokenLength === 0) return op.kind === Kind.get || (op.kind === Kind.verify && op.argument !== 0);
   return op.argument === 0;

@@ -17,6 +17,7 @@
  *     session.open                 (11) := ttlMs:u32 idLength:u8 ownerLength:u16 id owner
  *     session.keepalive, end, get (12–14) := idLength:u8 id
  *     downgrade (20) := nameLength:u16 tokenLength:u8 name token
+ *     adopt     (21) := ttlMs:u32 nameLength:u16 tokenLength:u8 newTokenLength:u8 name token newToken
  *
  * If the sizes in a frame do not add up, the whole frame is rejected before any request is parsed. An
  * invalid request in a valid frame is rejected individually.
@@ -39,6 +40,7 @@ import {
 } from './request-strings.ts';
 import {
   checkIdempotencyKey,
+  checkNewToken,
   checkOwner,
   checkReason,
   checkSessionId,
@@ -75,6 +77,7 @@ const FIXED_BYTES = [
   0,
   0,
   11,
+  16,
 ] as const;
 const OPS_MAX = FIXED_BYTES.length - 1;
 
@@ -152,7 +155,7 @@ function flagsOf(kind: number, hasSentOnce: boolean): number {
   if (kind === Kind.release) return hasSentOnce ? Flag.sentOnce : 0;
   if (kind === Kind.get) return Flag.cached;
   if (kind === Kind.downgrade) return Flag.labels;
-  return kind === Kind.renew ? Flag.labels | Flag.events : 0;
+  return kind === Kind.renew || kind === Kind.adopt ? Flag.labels | Flag.events : 0;
 }
 
 function parseBody(
@@ -172,6 +175,8 @@ function parseBody(
         : checkStrings(view, op, at + size) || checkAcquire(view, op, caller);
     case Kind.renew:
       return parseRenew(view, at, size, op);
+    case Kind.adopt:
+      return parseAdopt(view, at, size, op);
     case Kind.release:
     case Kind.downgrade:
       op.keyLength = view.getUint16(at + 8, true);
@@ -286,6 +291,18 @@ function parseRenew(view: DataView, at: number, size: number, op: Op): string {
     if (ttlError !== '') return ttlError;
   }
   return checkLockToken(op);
+}
+
+function parseAdopt(view: DataView, at: number, size: number, op: Op): string {
+  op.ttlMs = view.getUint32(at + 8, true);
+  op.keyLength = view.getUint16(at + 12, true);
+  op.tokenLength = view.getUint8(at + 14);
+  const newTokenLength = view.getUint8(at + 15);
+  const error = checkStrings(view, op, at + size - newTokenLength) || checkLockToken(op);
+  if (error !== '') return error;
+  op.ownerLength = packToken(op.bytes, op.ownerAt, newTokenLength);
+  op.metadataAt = op.ownerAt + op.ownerLength;
+  return checkNewToken(op) || (op.ttlMs === 0 ? '' : checkTtl(op.ttlMs));
 }
 
 function parseVerify(view: DataView, at: number, size: number, op: Op): string {

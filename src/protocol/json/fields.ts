@@ -25,6 +25,7 @@ export const JSON_OPS: ReadonlyMap<string, number> = new Map([
   ['get', Kind.get],
   ['verify', Kind.verify],
   ['downgrade', Kind.downgrade],
+  ['adopt', Kind.adopt],
   ['session.open', Kind.sessionOpen],
   ['session.keepalive', Kind.sessionRenew],
   ['session.end', Kind.sessionEnd],
@@ -44,6 +45,7 @@ const ACQUIRE = 1 << Kind.acquire;
 const RENEW = 1 << Kind.renew;
 const RELEASE = 1 << Kind.release;
 const DOWNGRADE = 1 << Kind.downgrade;
+const ADOPT = 1 << Kind.adopt;
 const GET = 1 << Kind.get;
 const VERIFY = 1 << Kind.verify;
 const WATCH = (1 << Kind.watch) | (1 << Kind.cancel);
@@ -54,7 +56,8 @@ const FORCE = 1 << Kind.force;
 /** For each field, a bit set of the op kinds that accept it. */
 const BODY: Readonly<Record<string, number>> = {
   ...Object.fromEntries(ACQUIRE_OPTIONS.map(({ name }) => [name, ACQUIRE])),
-  ttlMs: ACQUIRE | RENEW | OPEN,
+  newLockToken: ADOPT,
+  ttlMs: ACQUIRE | RENEW | ADOPT | OPEN,
   metadata: ACQUIRE | RENEW,
   owner: ACQUIRE | OPEN,
   sessionId: ACQUIRE | OPEN,
@@ -67,8 +70,8 @@ const BODY: Readonly<Record<string, number>> = {
 /** Batch items have these fields too. */
 const SOCKET: Readonly<Record<string, number>> = {
   ...BODY,
-  name: ACQUIRE | RENEW | RELEASE | DOWNGRADE | GET | VERIFY | WATCH | FORCE,
-  lockToken: ACQUIRE | RENEW | RELEASE | DOWNGRADE | VERIFY,
+  name: ACQUIRE | RENEW | ADOPT | RELEASE | DOWNGRADE | GET | VERIFY | WATCH | FORCE,
+  lockToken: ACQUIRE | RENEW | ADOPT | RELEASE | DOWNGRADE | VERIFY,
   sessionId: ACQUIRE | OPEN | SESSION,
   idempotencyKey: ACQUIRE,
   fencingToken: VERIFY | FORCE,

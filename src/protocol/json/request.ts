@@ -22,6 +22,7 @@ import {
   checkIdempotencyKey,
   checkMetadata,
   checkName,
+  checkNewToken,
   checkOwner,
   checkReason,
   checkSessionId,
@@ -32,6 +33,8 @@ import {
   tokenText,
   UUID_BYTES,
 } from '../field-checks.ts';
+
+const RETURNS_CLAIM = (1 << Kind.acquire) | (1 << Kind.renew) | (1 << Kind.downgrade) | (1 << Kind.adopt);
 
 /** The part of a JSON request that its response needs. */
 export interface JsonRequest {
@@ -80,7 +83,7 @@ export class OpBuilder {
     op.clear();
     op.bytes = this.scratch.bytes;
     op.kind = kind;
-    op.flags = kind === Kind.acquire || kind === Kind.renew || kind === Kind.downgrade ? OpFlag.full : 0;
+    op.flags = RETURNS_CLAIM & (1 << kind) ? OpFlag.full : 0;
     this.quotedName = '';
     this.lockToken = '';
     this.sessionId = '';
@@ -220,7 +223,7 @@ export class OpBuilder {
       op.set(KindFlag.cached, false);
     } else if (needsLockToken(op.kind) && op.tokenLength === 0) {
       this.problem(this.at('lockToken'), 'missing: the lock token of the claim');
-    }
+    } else if (op.kind === Kind.adopt) this.endAdopt();
   }
 
   /** The part of the request that its response needs. */
@@ -258,6 +261,23 @@ export class OpBuilder {
     }
     if (this.idempotencyKeyLength !== 0) this.useIdempotencyKey(keyedTokens);
     else if (op.tokenLength === 0) this.addGeneratedToken();
+  }
+
+  /** The response names the claim by its new token. */
+  private endAdopt(): void {
+    const { op } = this;
+    const error = op.ownerLength === 0 ? 'missing: the new lock token of the claim' : checkNewToken(op);
+    if (error !== '') this.problem(this.at('newLockToken'), error);
+    else this.lockToken = tokenText(op.bytes, op.ownerAt, op.ownerLength);
+  }
+
+  private newToken(value: unknown, pointer: string): void {
+    const at = this.scratch.length;
+    const length = this.scratch.putToken(value);
+    const error = checkToken(this.scratch.bytes, at, length);
+    if (error !== '') return this.problem(pointer, error);
+    this.op.ownerAt = at;
+    this.op.ownerLength = length;
   }
 
   private useIdempotencyKey(keyedTokens: KeyedTokens | undefined): void {
@@ -298,6 +318,8 @@ export class OpBuilder {
         return this.name(value, pointer);
       case 'lockToken':
         return this.token(value, pointer);
+      case 'newLockToken':
+        return this.newToken(value, pointer);
       case 'sessionId':
         return isSessionKind(this.op.kind)
           ? this.session(value, pointer)

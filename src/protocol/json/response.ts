@@ -86,6 +86,7 @@ export function renderOutcome(source: ByteSource, response: OpResponse, request:
     case Kind.acquire:
     case Kind.renew:
     case Kind.downgrade:
+    case Kind.adopt:
       return renderClaim(response, request);
     case Kind.get:
       return renderState(source, response, request.quotedName);

@@ -6,6 +6,7 @@ import * as schemas from './schemas.ts';
 export const COMPONENTS = {
   AcquireBody: schemas.acquireBody,
   RenewBody: schemas.renewBody,
+  AdoptBody: schemas.adoptBody,
   VerifyBody: schemas.verifyBody,
   BatchBody: schemas.batchBody,
   SessionBody: schemas.sessionBody,

@@ -108,7 +108,7 @@ const FORCE = [
   ),
   query(
     'fencingToken',
-    { type: 'integer', minimum: 1, maximum: Number.MAX_SAFE_INTEGER },
+    { type: 'integer', format: 'int64', minimum: 1, maximum: Number.MAX_SAFE_INTEGER },
     'With force: release only the claim with this fencing token',
   ),
 ];
@@ -180,6 +180,15 @@ export const ROUTES = {
     parameters: [{ ...TOKEN, required: true }],
     responses: { 200: 'Claim' },
     errors: [...OP_ERRORS, 'not_held', 'mode_conflict', 'mixed_versions'],
+  },
+  adoptLock: {
+    method: 'POST',
+    path: '/v1/locks/{name}/adopt',
+    summary: 'Take over a claim by replacing its lock token, and renew it',
+    parameters: [{ ...TOKEN, required: true }],
+    body: 'AdoptBody',
+    responses: { 200: 'Claim' },
+    errors: [...OP_ERRORS, 'not_held', 'session_bound', 'idempotency_mismatch', 'mixed_versions'],
   },
   getLockHistory: {
     method: 'GET',

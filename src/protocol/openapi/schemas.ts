@@ -65,6 +65,7 @@ const acquireFields = {
 };
 const idempotencyKey = text(1, LIMITS.idempotencyKeyBytesMax);
 const renewFields = { ttlMs: ttlMs.optional(), metadata };
+const adoptFields = { newLockToken: lockToken, ttlMs: ttlMs.optional() };
 const verifyFields = { fencingToken: fencingToken.optional(), lockToken: lockToken.optional() };
 
 /** Checks which fields can be used together. `ACQUIRE_RULES` says the same in JSON Schema, except that it can't compare `permits` with `limit`. */
@@ -100,6 +101,7 @@ export const acquireBody = z
   .refine(fieldsFitTogether)
   .meta(ACQUIRE_RULES);
 export const renewBody = z.strictObject(renewFields);
+export const adoptBody = z.strictObject(adoptFields);
 export const verifyBody = z
   .strictObject(verifyFields)
   .meta({ description: 'Either fencingToken or lockToken', ...VERIFY_RULES });
@@ -123,6 +125,7 @@ export const batchItem = z.discriminatedUnion('op', [
   item('renew', { ...renewFields, lockToken }),
   item('release', { lockToken }),
   item('downgrade', { lockToken }),
+  item('adopt', { ...adoptFields, lockToken }),
   item('get', { consistency: z.enum(['strong', 'cached']).optional(), waiters: z.boolean().optional() }),
   item('verify', verifyFields).meta(VERIFY_RULES),
   sessionBody.extend({ op: z.literal('session.open') }).meta({ title: 'session.open op' }),
@@ -169,7 +172,7 @@ export const lockState = z.object({
     .describe(
       'The remaining lock delay after a claim ended without a release. Nobody can acquire the lock until it ends',
     ),
-  revision: z.int().min(0),
+  revision: z.int().min(0).meta({ format: 'int64' }),
   source: z.enum(['shard', 'cache']),
   ageMs: durationMs,
 });

@@ -88,6 +88,19 @@ export class Places {
     return `a lock name that begins with @…: must name a place; there are ${names}`;
   }
 
+  /**
+   * Returns an error message if the name spells out the first place, and otherwise ''. Such a name hashes to another
+   * slot than the short one, so both could be held at once.
+   */
+  checkAcquired(bytes: Uint8Array, at: number, end: number): string {
+    if (bytes[at] !== AT) return '';
+    const colon = at + 1 + this.names[0].length;
+    if (colon >= end || bytes[colon] !== COLON || this.named(bytes, at + 1, colon) !== 0) return '';
+    const short = Buffer.from(bytes.subarray(colon + 1, end)).toString();
+    const { name } = this.all[0];
+    return `${name} is the first place, whose locks have no prefix: acquire "${short}" instead, and give the client no place`;
+  }
+
   /** Returns the number of the place that the name belongs to, or -1 if that place doesn't exist. */
   private find(bytes: Uint8Array, at: number, end: number): number {
     if (bytes[at] !== AT) return 0;

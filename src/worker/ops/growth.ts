@@ -28,6 +28,7 @@ const ADDS_STATE: Readonly<Record<Kind, Rule>> = {
   [Kind.sessionRenew]: never,
   [Kind.stubRenew]: never,
   [Kind.downgrade]: never,
+  [Kind.adopt]: never,
   [Kind.release]: never,
   [Kind.cancel]: never,
   [Kind.force]: never,

@@ -31,6 +31,7 @@ export interface ApiRequest extends Pick<
   readonly op: string;
   readonly name?: string;
   readonly lockToken?: string;
+  readonly newLockToken?: string;
   readonly sessionId?: string;
   readonly idempotencyKey?: string;
   readonly metadata?: object;
@@ -88,6 +89,7 @@ async function overHttp(rig: Rig, request: ApiRequest, auth: Record<string, stri
       ],
       renew: ['PUT', lock, rest, token],
       downgrade: ['POST', `${lock}/downgrade`, {}, token],
+      adopt: ['POST', `${lock}/adopt`, rest, token],
       release: ['DELETE', lock, undefined, token],
       force: ['DELETE', `${lock}?force=true${query.join('')}`],
       get: ['GET', lock],
@@ -102,7 +104,19 @@ async function overHttp(rig: Rig, request: ApiRequest, auth: Record<string, stri
   return { ...reply.body, status: reply.status };
 }
 
+/** Follows docs/reference/protocol.md. The load tools have no encoder for this op. */
+function encodeAdopt({ name = '', lockToken = '', newLockToken = '', ttlMs = 0 }: ApiRequest): Buffer {
+  const request = Buffer.concat([Buffer.alloc(16), Buffer.from(name + lockToken + newLockToken)]);
+  request.writeUInt16LE(request.length, 0);
+  request.set([21, 1], 2);
+  request.writeUInt32LE(ttlMs, 8);
+  request.writeUInt16LE(Buffer.byteLength(name), 12);
+  request.set([lockToken.length, newLockToken.length], 14);
+  return request;
+}
+
 function encode(request: ApiRequest): Buffer {
+  if (request.op === 'adopt') return encodeAdopt(request);
   const { op, name = '', lockToken, sessionId, idempotencyKey = '', metadata, reason, ...numbers } = request;
   const kind = (Object.keys(Kind) as OpWords['kind'][]).find((one) => Kind[one] === SOCKET_OPS.get(op))!;
   const words = opOf({

@@ -95,6 +95,7 @@ export function withFieldsOfKind(given: ForwardFields): ForwardFields {
     [Kind.acquire, Kind.renew, Kind.downgrade, Kind.release].some((one) => one === kind) ||
     isVerifyByToken(given);
   const timed = kind === Kind.acquire || kind === Kind.renew || isList || hasAll;
+  const owner = kind === Kind.acquire || isList || hasAll ? given.owner : NOTHING;
   const made = (kind === Kind.acquire || kind === Kind.sessionOpen) && given.token.length === 16;
   return {
     ...given,
@@ -102,7 +103,7 @@ export function withFieldsOfKind(given: ForwardFields): ForwardFields {
     ttlMs: timed ? given.ttlMs : 0,
     fencingToken: kind === Kind.verify || kind === Kind.force || isList || hasAll ? fencingToken : 0,
     token: hasToken ? given.token : NOTHING,
-    owner: kind === Kind.acquire || isList || hasAll ? given.owner : NOTHING,
+    owner: kind === Kind.adopt ? given.token.toReversed() : owner,
     metadata: timed || kind === Kind.force ? given.metadata : NOTHING,
   };
 }

@@ -46,6 +46,7 @@ export type JournalEffect = Numbered &
     | { readonly kind: 'promoted' }
     | { readonly kind: 'confirmed' }
     | { readonly kind: 'downgraded' }
+    | { readonly kind: 'adopted'; readonly ttlMs: number; readonly token: string }
     | {
         readonly kind: 'cleared';
         readonly onlyOne: boolean;
@@ -84,6 +85,7 @@ const KINDS = [
   'confirmed',
   'joined',
   'downgraded',
+  'adopted',
 ] as const;
 const RECORDS = ['', 'claim', 'ended', 'sum', 'left', 'waiter', 'stub', 'delay', 'joined', 'keyed'] as const;
 const FLAG = [0x10, 0x20, 0x40, 0x80] as const;
@@ -167,6 +169,8 @@ class Reader {
         );
         return { kind, ...meant, onlyOne: (head & FLAG[0]) !== 0, reason, principal };
       }
+      case 'adopted':
+        return { kind, ...meant, ttlMs: this.varint(), token: this.take(this.u8()).toString('hex') };
       case 'joined':
         return { kind, ...meant, to: this.varint(), active: (head & FLAG[0]) !== 0 };
       default:

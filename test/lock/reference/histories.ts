@@ -63,7 +63,7 @@ const BATCHES = ['uuid:x', 'uuid:\0y'] as const;
 const few = fc.constantFrom(...FEW_NAMES);
 const fewTokens = fc.constantFrom(...FEW_TOKENS);
 /** Nearly all ops of a history have the same principal. */
-const principal = fc.constantFrom('', '', '', '', '', '', 'p');
+const principal = fc.constantFrom('', '', 'q', 'q', 'q', 'q', 'p');
 const mode = fc.constantFrom(
   ...(['exclusive', 'exclusive', 'exclusive', 'shared', 'shared', 'shared'] as const).map((m) => ({
     mode: m,

@@ -11,6 +11,7 @@ import {
 } from '../../../src/lock/journal/dump.ts';
 import { fingerprintText } from '../../../src/lock/table/ended-tokens.ts';
 import { drive, richHistory, type Step } from './histories.ts';
+import { isOpenTo } from './rows.ts';
 import { hashOf, type OpWords, tokenBytes } from '../op-words.ts';
 import { SlotRig } from '../slot-rig.ts';
 import { rowsOf } from '../slot-state.ts';
@@ -200,7 +201,7 @@ class Watch {
     // Stubs are renewed without a token.
     if (member === undefined || op === undefined || op.kind === 'stubRenew') return;
     expect(member.claim.tokenFingerprint).toBe(fingerprintOf(op));
-    expect(member.claim.principal ?? '').toBe(op.principal ?? '');
+    expect(isOpenTo(member.claim, op)).toBe(true);
   }
 
   private members(): Member[] {

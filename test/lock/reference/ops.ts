@@ -3,7 +3,7 @@
  * the order in which they apply.
  */
 import { hashOf, isOnStub, keyOf, type OpWords } from '../op-words.ts';
-import { limitOf, type Lock, mayHave, type Member, modeOf, newTimes, type Stub } from './rows.ts';
+import { isOpenTo, limitOf, type Lock, mayHave, type Member, modeOf, newTimes, type Stub } from './rows.ts';
 import { isSame, ReferenceSlot } from './slot.ts';
 import type { OpResult } from '../slot-rig.ts';
 
@@ -81,10 +81,9 @@ export class Reference extends ReferenceSlot {
     const [sessionKey, batchKey] = [stubKey(op, 'session'), stubKey(op, 'batch')];
     if (lock.rule !== undefined && !goTogether(lock.rule.op, op))
       return { ...say(409, 'mode_conflict'), ...this.tellLock(lock) };
-    const principal = op.principal ?? '';
     const session = this.stubs.get(sessionKey ?? '');
     const mayMake = (op.flags?.includes('newStub') ?? false) && !this.wasClosed(sessionKey ?? '');
-    if (sessionKey !== undefined && (session === undefined ? !mayMake : session.principal !== principal))
+    if (sessionKey !== undefined && (session === undefined ? !mayMake : !isOpenTo(session, op)))
       return say(410, 'session_ended');
     if (batchKey !== undefined && !this.stubs.has(batchKey) && this.wasClosed(batchKey))
       return say(410, 'not_held');
@@ -168,9 +167,7 @@ export class Reference extends ReferenceSlot {
   /** Finds the holder or waiter with this token and principal, if it has not expired. */
   private mine(op: OpWords): { lock: Lock; member: Member | undefined } {
     const lock = this.settle(op.name);
-    const member = lock.members.find(
-      (one) => one.token === op.token && (one.op.principal ?? '') === (op.principal ?? ''),
-    );
+    const member = lock.members.find((one) => one.token === op.token && isOpenTo(one.op, op));
     return { lock, member };
   }
 
@@ -292,7 +289,7 @@ export class Reference extends ReferenceSlot {
       this.closeStub(stub);
       stub = undefined;
     }
-    if (stub?.of === 'stub' && stub.principal !== (op.principal ?? '')) stub = undefined;
+    if (stub?.of === 'stub' && !isOpenTo(stub, op)) stub = undefined;
     if (op.kind === 'stubEnd') {
       const released = stub === undefined ? 0 : this.closeStub(stub);
       return { ...say(200), ...(released > 0 && { released }) };
@@ -300,8 +297,7 @@ export class Reference extends ReferenceSlot {
     if (op.kind === 'confirm') return this.confirm(op, stub);
     if (op.kind === 'sessionOpen') return this.openSession(op, key, stub);
     const isStub = op.kind === 'stubRenew';
-    if (stub === undefined || (!isStub && stub.principal !== (op.principal ?? '')))
-      return say(410, 'session_ended');
+    if (stub === undefined || (!isStub && !isOpenTo(stub, op))) return say(410, 'session_ended');
     const response: OpResponse = { ...say(200), fencingToken: stub.number, ttlMs: stub.ttlMs };
     if (isStub && op.ttlMs !== undefined && op.ttlMs !== stub.ttlMs) {
       this.counter++;
@@ -324,7 +320,7 @@ export class Reference extends ReferenceSlot {
   private openSession(op: OpWords, key: string, stub: Stub | undefined): OpResponse {
     const principal = op.principal ?? '';
     if (stub !== undefined) {
-      if (stub.principal !== principal) return say(422, 'idempotency_mismatch');
+      if (!isOpenTo(stub, op)) return say(422, 'idempotency_mismatch');
       return { ...say(200), fencingToken: stub.number, ttlMs: stub.ttlMs };
     }
     if (this.wasClosed(key)) return say(410, 'session_ended');

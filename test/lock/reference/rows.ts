@@ -96,3 +96,8 @@ export function mayHave(op: OpWords, lock: Lock, before: readonly Member[]): boo
   const taken = [...lock.holders, ...ahead].reduce((sum, other) => sum + permitsOf(other.op), 0);
   return taken + permitsOf(op) <= limitOf(op);
 }
+
+/** Only two different principals exclude each other. */
+export function isOpenTo(row: { readonly principal?: string }, op: { readonly principal?: string }): boolean {
+  return !row.principal || !op.principal || row.principal === op.principal;
+}

@@ -4,6 +4,7 @@
  */
 import { hashOf, type OpWords } from '../op-words.ts';
 import {
+  isOpenTo,
   clockOf,
   limitOf,
   Lock,
@@ -382,7 +383,7 @@ function restart(times: Times, now: number, ttlMs: number): void {
 /** Whether an op with the token of an existing claim is a retry of the same request. */
 export function isSame(member: Member, op: OpWords, sessionKey: string | undefined): boolean {
   return (
-    (member.op.principal ?? '') === (op.principal ?? '') &&
+    isOpenTo(member.op, op) &&
     modeOf(member.op) === modeOf(op) &&
     limitOf(member.op) === limitOf(op) &&
     permitsOf(member.op) === permitsOf(op) &&

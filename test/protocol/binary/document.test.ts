@@ -98,7 +98,7 @@ test('the numbers of ops and events', () => {
     Number(op),
   ]);
   const told = ['acquire', 'renew', 'release', 'get', 'verify', 'ping', 'cancel', 'watch', 'force'];
-  told.push('session.open', 'session.keepalive', 'session.end', 'session.get', 'downgrade');
+  told.push('session.open', 'session.keepalive', 'session.end', 'session.get', 'downgrade', 'adopt');
   expect(numbers).toEqual(told.map((name) => [name, (KIND_NAMES as readonly string[]).indexOf(name)]));
   const rows = [...text.matchAll(/^\| (?:lost: )?([a-z ]+?) +\| (1\d\d) +\|/gm)];
   expect(Object.fromEntries(rows.map(([, name, status]) => [name, Number(status)]))).toEqual({

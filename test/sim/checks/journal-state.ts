@@ -160,7 +160,7 @@ export class JournalState {
         return;
     }
     const row = this.rows.get(key);
-    if (effect.kind === 'renewed') {
+    if (effect.kind === 'renewed' || effect.kind === 'adopted') {
       if (row !== undefined) this.renewed(row, effect.ttlMs);
       else if (!this.openStubs.has(key)) this.lacks(effect);
       return;

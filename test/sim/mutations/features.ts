@@ -15,7 +15,7 @@ export const FEATURE_MUTATIONS: readonly Mutation[] = [
   {
     name: "a claim can be used with another client's key",
     file: 'src/lock/claim-ops.ts',
-    find: ' || !slot.claims.hasPrincipal(row, op.bytes, op.principalAt, op.principalLength)',
+    find: ' || !slot.claims.isOpenTo(row, op)',
     replace: '',
     profile: 'calm',
     features: ['codecs', 'keys'],

@@ -111,7 +111,7 @@ export class Misses {
 
   /** @param isAdmitted what `admit` has returned */
   countsTowardRate(kind: number, isAdmitted: boolean): boolean {
-    return kind === Kind.downgrade || !(isAdmitted || this.findsClaims(kind));
+    return kind === Kind.downgrade || kind === Kind.adopt || !(isAdmitted || this.findsClaims(kind));
   }
 
   probe(now: number): boolean {

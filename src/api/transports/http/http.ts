@@ -101,6 +101,7 @@ export class Http {
       acquireLock: (exchange, request) => this.acquire(exchange, request),
       renewLock: (exchange, request) => this.submitWithLockToken(exchange, request, Kind.renew),
       downgradeLock: (exchange, request) => this.submitWithLockToken(exchange, request, Kind.downgrade),
+      adoptLock: (exchange, request) => this.submitWithLockToken(exchange, request, Kind.adopt),
       releaseLock: (exchange, request) => this.release(exchange, request),
       getLock: (exchange) => this.get(exchange),
       verifyLock: (exchange) => this.submitLockOp(exchange, new OneRequest(Kind.verify)),

@@ -336,7 +336,7 @@ export class JsonSocket implements Connection, RequestHost {
     if (rejection !== undefined)
       return this.fault(clientId, rejection.code, inArray, request, rejection.detail);
     op.setAddress(this.address);
-    if (op.kind === Kind.acquire || op.kind === Kind.renew) {
+    if (op.kind === Kind.acquire || op.kind === Kind.renew || op.kind === Kind.adopt) {
       op.flags |= OpFlag.events;
       op.origin = this.number;
     }

@@ -333,11 +333,13 @@ export class FastPath {
     return true;
   }
 
-  private verify(record: number, slot: number, arena: Arena, at: number): true {
+  private verify(record: number, slot: number, arena: Arena, at: number): boolean {
     const { view, round } = this;
     const wanted = view.getFloat64(record + ARGUMENT, true);
     const isCurrent =
       wanted > 0 ? at !== 0 && arena.fencingToken(at) === wanted : isHolder(view, record, arena, at);
+    if (!isCurrent && wanted === 0 && at !== 0 && hasToken(view, record, arena, at))
+      return this.decline(Reason.not_held);
     const start = writeVerdict(
       round.responses,
       view.getInt32(record + ID, true),

@@ -139,6 +139,7 @@ function describe(slot: Slot, op: Op, notifications: NotificationWriter): number
     case Kind.acquire:
     case Kind.renew:
     case Kind.downgrade:
+    case Kind.adopt:
       return (
         ResponseFlag.hasEffect |
         describeClaim(response, slot, outcome.row, op.flags) |

@@ -170,7 +170,7 @@ export class WideSessions {
       const stub = this.stubIn(number, deadline);
       const owned = served.owned[number]!;
       const { slot } = owned;
-      if (!slot.hasPrincipal(stub, op.bytes, op.principalAt, op.principalLength)) continue;
+      if (!slot.isOpenTo(stub, op)) continue;
       if (slot.freeAt(stub) <= now) {
         if (boundCount(arena, stub) > 0) return undefined;
         continue;
