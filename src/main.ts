@@ -154,6 +154,7 @@ export async function serve(settings: Settings, log: Log, failed: (error: Error)
     const { cluster, plan, upgrade } = await openShards(settings, shardsFile, outages, log, lock);
     if (notice !== undefined) log.info({}, notice);
     const list = new ShardList(plan, settings.region);
+    lock.setShards(plan.shards);
     const services = await startServices({ ...prepared, port, cluster, list, upgrade }, failed);
     const parts = { ...services, front: createFront(services) };
     await start(parts);
@@ -167,7 +168,7 @@ export async function serve(settings: Settings, log: Log, failed: (error: Error)
   } catch (error) {
     await pool.stop();
     await listener.close();
-    lock.release();
+    await lock.release();
     throw error;
   }
 }
@@ -192,7 +193,7 @@ function prepare(settings: Settings, log: Log, failed: (error: Error) => void): 
   const hosts = new HostCheck(settings, () => auth.rejections.count('host'));
   const starting = respondWhileStarting(names, outages, hosts);
   const { listener, notice } = chooseListener(settings.front, starting, secrets.certificate);
-  const lock = new DataFolderLock(settings.data, log);
+  const lock = new DataFolderLock(settings.data, log, failed);
   lock.acquireFor(shardsFile.shards);
   sizeHeaps();
   // The threads load their code while the shards are opened.
@@ -496,6 +497,7 @@ function shardListHost({
     },
     publish: (change) => {
       const kept = list.current.filter(({ name }) => !change.removed.includes(name));
+      lock.setShards(kept);
       keeper?.setShards(kept);
       pool.setShards(change);
       for (const name of change.removed) core.shardRemoved(name);
@@ -525,7 +527,7 @@ async function stop(parts: Parts): Promise<void> {
   await within(dismissalMs, Promise.all([front.dismissClients(), balancersUpdated]));
   await core.leave(deadline);
   await stopParts(parts);
-  lock.release();
+  await lock.release();
 }
 
 async function stopParts(parts: Parts): Promise<void> {

@@ -13,12 +13,16 @@ import { hasByteOrderMark } from '../platform/config/secret.ts';
 import { announceListening, openLog } from '../platform/log.ts';
 import { serve, type Server } from '../main.ts';
 import { FolderLockError } from '../storage/embedded/folder-lock.ts';
+import { endTransactions } from '../storage/embedded/open-transactions.ts';
 import { ShardError } from '../storage/store.ts';
 import { ClusterMismatch } from '../storage/slots/bootstrap.ts';
 import { CommandError, Exit, ignoreOutputErrors, onHangup } from './exit.ts';
 
 /** A part of the service failed. The process supervisor should start it again. */
 const EXIT_FAILED = 1;
+
+/** How long an exit waits for writes to the embedded shards and the audit log. */
+const LAST_WRITES_MS = 2_000;
 
 const BYTE_ORDER_MARK =
   'the cluster key file begins with a byte-order mark, which counts as part of the key: ' +
@@ -55,7 +59,7 @@ export async function runService(
   );
   let server: Server | undefined;
   const onSignal = (signal: NodeJS.Signals): void => {
-    if (stopping) return process.exit(EXIT_FAILED);
+    if (stopping) return void exit(EXIT_FAILED);
     stopping = true;
     if (server === undefined) return void end(128 + constants.signals[signal]);
     log.info({}, `${signal}: finishing open requests, then stopping`);
@@ -86,8 +90,14 @@ function ending(cleanUp: () => Promise<void>): (code: number) => Promise<void> {
     if (isEnding) return;
     isEnding = true;
     await cleanUp().catch(() => undefined);
-    process.exit(code);
+    await exit(code);
   };
+}
+
+async function exit(code: number): Promise<never> {
+  // A write that never ends would block `process.exit`. The stores survive a kill.
+  if (!(await endTransactions(LAST_WRITES_MS))) process.kill(process.pid, 'SIGKILL');
+  process.exit(code);
 }
 
 /** Turns errors that the operator can fix into errors that are shown as one line. */

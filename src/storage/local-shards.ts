@@ -1,6 +1,7 @@
 /** Prepares this process for local shards: the shards that are not shared, and live in its data folder. */
 import type { ShardSettings } from '../platform/config/shards.ts';
 import type { Log } from '../platform/log.ts';
+import { FolderGuard } from './embedded/folder-guard.ts';
 import { type FolderLock, lockFolder } from './embedded/folder-lock.ts';
 import { SnapshotPins } from './embedded/snapshot-pins.ts';
 import { isSharedShard } from './engines.ts';
@@ -13,13 +14,17 @@ const POOL_THREADS_MAX = 1_024;
 export class DataFolderLock {
   private readonly folder: string;
   private readonly log: Log<'info' | 'warn'>;
+  private readonly failed: (error: Error) => void;
   private lock: FolderLock | undefined;
   /** The holder of the lock also serves the requests of `holdfast shards backup`. */
   private pins: SnapshotPins | undefined;
+  private guard: FolderGuard | undefined;
 
-  constructor(folder: string, log: Log<'info' | 'warn'>) {
+  /** @param failed called if the process must exit, because it has lost the folder or a shard's data file */
+  constructor(folder: string, log: Log<'info' | 'warn'>, failed: (error: Error) => void) {
     this.folder = folder;
     this.log = log;
+    this.failed = failed;
   }
 
   get failedBackupPolls(): number {
@@ -33,10 +38,19 @@ export class DataFolderLock {
     this.pins ??= new SnapshotPins(this.folder, this.log);
   }
 
+  /** Guards the files of these shards against deletion, and no others. Call `acquireFor` first. */
+  setShards(shards: readonly ShardSettings[]): void {
+    if (this.lock === undefined) return;
+    this.guard ??= new FolderGuard(this.folder, this.lock, this.log, this.failed);
+    this.guard.setShards(shards.filter((shard) => !isSharedShard(shard)).map(({ name }) => name));
+  }
+
   /** Close all stores in the folder first. */
-  release(): void {
+  async release(): Promise<void> {
     this.pins?.stop();
     this.pins = undefined;
+    await this.guard?.stop();
+    this.guard = undefined;
     this.lock?.release();
     this.lock = undefined;
   }

@@ -255,6 +255,8 @@ export interface ShardStore {
    * Undefined if the quorum is nearby.
    */
   readonly readerFrom?: ((revision: number) => Reader) | undefined;
+  /** For a store with a commit log: `listener` is told when that fails or is lost. No commit is lost then. */
+  onLogFailure?(listener: (cause: unknown) => void): void;
   /** @param onUnclean is told why the store is left as after a crash, which loses nothing */
   close(onUnclean?: (cause: unknown) => void): Promise<void>;
 }

@@ -22,11 +22,14 @@ import type { SiblingMessage } from './shard/sibling-messages.ts';
 import { UpgradeGate } from '../platform/upgrade-gate.ts';
 
 const UNCLEAN_STOP =
-  "the shard's last commits stay in commits.log, where the next start finds them. " +
-  'Versions up to 0.10.0 reject the folder until this version has stopped cleanly';
+  "the shard's last commits stay in commits.dat, where the next start finds them. " +
+  'Version 0.11.0 rejects the folder until this version has stopped cleanly';
+const LOG_FAILED =
+  "the shard's commit log is lost or cannot be written, so its commits are saved in data.mdb";
 
 let worker: WorkerLoop | undefined;
 let channel: WorkerEnd;
+let counters: WorkerCounters;
 const stores: ShardStore[] = [];
 /** The stores of the shards that this process serves. Each records the positions of the others. */
 const served: ShardStore[] = [];
@@ -41,7 +44,7 @@ const randomHex = (bytes: number): string => randomBytes(bytes).toString('hex');
 function start(task: WorkerStart): void {
   const progress = new Int32Array(task.progress);
   ({ dataFolder } = task);
-  const counters = new WorkerCounters(
+  counters = new WorkerCounters(
     task.counters,
     task.shards.map((shard) => shard.name),
   );
@@ -80,7 +83,12 @@ function connectSiblings(process: string): (message: SiblingMessage) => void {
 
 function open(shard: ShardSettings): ShardStore {
   const store = openStore(shard, dataFolder);
-  stores.push(store);
+  const index = stores.push(store) - 1;
+  store.onLogFailure?.((cause) => {
+    counters.countLogFailure(index);
+    const fields = { shard: store.name, error: String(cause) };
+    channel.send({ kind: 'log', level: 'warn', message: LOG_FAILED, fields });
+  });
   if (shard.place !== undefined) places.set(shard.name, shard.place);
   if (isServedIn(shard, region)) served.push(store);
   return store;

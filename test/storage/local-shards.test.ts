@@ -15,14 +15,14 @@ it('locks the data folder from the first local shard until the release', async (
   const folder = await temporaryFolder();
   onTestFinished(() => folder.remove());
   const data = join(folder.path, 'data');
-  const lock = new DataFolderLock(data, { info: () => {}, warn: () => {} });
+  const lock = new DataFolderLock(data, { info: () => {}, warn: () => {} }, () => {});
   lock.acquireFor([shared]);
   expect(existsSync(data)).toBe(false);
   lock.acquireFor([shared, local]);
   lock.acquireFor([local]);
   expect(() => lockFolder(data)).toThrow(FolderLockError);
-  lock.release();
-  lock.release();
+  await lock.release();
+  await lock.release();
   lockFolder(data).release();
 });
 

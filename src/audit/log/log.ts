@@ -17,13 +17,13 @@
  */
 import { Buffer } from 'node:buffer';
 import { randomUUID } from 'node:crypto';
-import { existsSync, mkdirSync } from 'node:fs';
-import { join } from 'node:path';
+import { mkdirSync } from 'node:fs';
 import type { RootDatabase } from 'lmdb';
 import { ConfigError } from '../../platform/config/error.ts';
-import { checkDataFile } from '../../storage/embedded/data-file.ts';
+import { checkDataFile, hasDataFile, resetUnfinishedDataFile } from '../../storage/embedded/data-file.ts';
 import { areOnSameDisk, diskSpaceOf, fileUseOf } from '../../storage/embedded/disk-space.ts';
 import { lmdb } from '../../storage/embedded/lmdb.ts';
+import { transact } from '../../storage/embedded/open-transactions.ts';
 import type { CurrentEvent } from '../event-writer.ts';
 import type { Bookmark } from '../../storage/trail/readers.ts';
 import type { Progress } from '../follower.ts';
@@ -135,6 +135,7 @@ export class AuditLog {
   /** @throws ConfigError if the folder contains other data, or the log of another cluster */
   static open(folder: string, cluster: string, retention: Retention): AuditLog {
     mkdirSync(folder, { recursive: true, mode: PRIVATE });
+    resetUnfinishedDataFile(folder);
     const db = openFolder(folder, false);
     const state = stateIn(db, folder) ?? {
       format: FORMAT,
@@ -159,7 +160,7 @@ export class AuditLog {
 
   /** Opens a log read-only, even while a server is writing it. @throws ConfigError if there is no log */
   static openToRead(folder: string): AuditLog {
-    if (!existsSync(join(folder, 'data.mdb'))) throw new ConfigError(`${folder} has no audit log`);
+    if (!hasDataFile(folder)) throw new ConfigError(`${folder} has no audit log`);
     const db = openFolder(folder, true);
     const state = stateIn(db, folder);
     if (state !== undefined) return new AuditLog(folder, db, state, { days: Infinity, bytesMax: Infinity });
@@ -288,7 +289,7 @@ export class AuditLog {
   /** Runs `change` in a transaction, so a failure changes nothing. */
   private async commit(change: () => State): Promise<State> {
     try {
-      return await this.db.transaction(change);
+      return await transact<State>(this.db, change);
     } catch (error) {
       // lmdb-js reports why a commit failed in a separate promise, which ends the thread if nobody waits for it.
       const { commitError } = error as { commitError?: Promise<never> };

@@ -139,7 +139,10 @@ async function checkSync(check: Check, path: string, hasStore: boolean): Promise
     });
     const message = `median ${median(times).toFixed(1)} ms, slowest ${Math.max(...times).toFixed(1)} ms`;
     if (!hasStore || median(times) <= SLOW_SYNC_MS) return check.ok(message);
-    return check.warn(`${message}; each commit waits for two`, 'use a faster disk, such as a local SSD');
+    return check.warn(
+      `${message}; each commit waits for one flush`,
+      'use a faster disk, such as a local SSD',
+    );
   } finally {
     await file.close();
   }

@@ -106,7 +106,8 @@ const COMPACTION_LAG_AT = UP_AT + 15;
 const TOO_LARGE_AT = UP_AT + GAUGES;
 const RESENT_AT = TOO_LARGE_AT + 1;
 const ABANDONED_AT = RESENT_AT + 1;
-const FAILING_AT = ABANDONED_AT + 1;
+const LOG_FAILURES_AT = ABANDONED_AT + 1;
+const FAILING_AT = LOG_FAILURES_AT + 1;
 const EVICTIONS_AT = FAILING_AT + LIMITS.tasksMax;
 const EVICTION_ERRORS_AT = EVICTIONS_AT + EVICTION_CAUSES.length;
 const SHARD_SIZE = EVICTION_ERRORS_AT + 1;
@@ -265,6 +266,10 @@ export class WorkerCounters {
     this.cells[this.shardAt(shard) + ABANDONED_AT] += 1;
   }
 
+  countLogFailure(shard: number): void {
+    this.cells[this.shardAt(shard) + LOG_FAILURES_AT] += 1;
+  }
+
   countEviction(shard: number, cause: EvictionCause): void {
     this.cells[this.shardAt(shard) + EVICTIONS_AT + EVICTION_CAUSES.indexOf(cause)] += 1;
   }
@@ -375,6 +380,10 @@ export class WorkerCounters {
 
   commitsAbandoned(shard: number): number {
     return this.cells[this.shardAt(shard) + ABANDONED_AT];
+  }
+
+  logFailures(shard: number): number {
+    return this.cells[this.shardAt(shard) + LOG_FAILURES_AT];
   }
 
   commitsResent(shard: number): number {

@@ -409,6 +409,11 @@ export class Metrics {
       [{ read: (worker, shard) => worker.commitsAbandoned(shard) }],
     );
     this.addShardCounter(
+      'holdfast_commit_log_failures_total',
+      "Times that a worker found an embedded shard's commit log deleted, replaced or unwritable.",
+      [{ read: (worker, shard) => worker.logFailures(shard) }],
+    );
+    this.addShardCounter(
       'holdfast_commits_resent_total',
       'Pipelined commits that failed and had to be sent again, usually because etcd reordered them.',
       [{ read: (worker, shard) => worker.commitsResent(shard) }],

@@ -10,8 +10,8 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { LIMITS } from '../../platform/limits.ts';
 import { checkDataFile, dataFileOf, readMetaPages } from './data-file.ts';
 import { Environment } from './environment.ts';
-import { FolderInUse, type FolderLock, lockFolder, lockGeneration } from './folder-lock.ts';
-import { logFileOf, readLog } from './log/file.ts';
+import { FolderInUse, type FolderLock, lockFolder, lockGeneration, ShardInUse } from './folder-lock.ts';
+import { logFileOf, logFilesOf, readLog } from './log/file.ts';
 import { fileIdOf } from './log/format.ts';
 import { requestFiles, type RequestFiles } from './snapshot-pins.ts';
 
@@ -28,7 +28,7 @@ export class ShardCopier {
     try {
       this.lock = lockFolder(dataFolder);
     } catch (error) {
-      if (!(error instanceof FolderInUse)) throw error;
+      if (!(error instanceof FolderInUse) || error instanceof ShardInUse) throw error;
     }
   }
 
@@ -71,33 +71,35 @@ export class ShardCopier {
       await pause(stepMs);
     }
     throw new Error(
-      `the process that uses ${this.dataFolder} does not respond. It may be frozen, another command, ` +
-        'or a version before 0.3.0, which must be stopped for a backup',
+      `the process that uses ${this.dataFolder} does not respond. It may be frozen, or another command`,
     );
   }
 }
 
 /** The meta pages are read first, so the pages that they refer to are already in the file. */
 async function copySnapshot(folder: string, target: string): Promise<void> {
-  const { log, meta } = readLogAndMeta(folder);
+  const { logs, meta } = readLogAndMeta(folder);
   async function* bytes(): AsyncGenerator<Buffer> {
     yield meta;
     yield* createReadStream(dataFileOf(folder), { start: meta.length, highWaterMark: READ_BYTES });
   }
   mkdirSync(target, { mode: 0o700 });
   await writeFile(dataFileOf(target), bytes(), { flag: 'wx', mode: 0o600 });
-  if (log !== undefined) writeFileSync(logFileOf(target), log, { flag: 'wx', mode: 0o600 });
+  for (const [i, path] of logFilesOf(target).entries()) {
+    const log = logs[i];
+    if (log !== undefined) writeFileSync(path, log, { flag: 'wx', mode: 0o600 });
+  }
 }
 
 /**
  * The log is read first. If a transaction moves its commits into LMDB meanwhile, the meta pages have them, and
  * their new salt invalidates the frames. If the log is created meanwhile, both are read again.
  */
-function readLogAndMeta(folder: string): { log: Buffer | undefined; meta: Buffer } {
+function readLogAndMeta(folder: string): { logs: (Buffer | undefined)[]; meta: Buffer } {
   for (;;) {
-    const log = readLog(folder);
+    const logs = logFilesOf(folder).map(readLog);
     const meta = readMetaPages(folder);
-    if (fileIdOf(log) === fileIdOf(readLog(folder))) return { log, meta };
+    if (fileIdOf(logs[0]) === fileIdOf(readLog(logFileOf(folder)))) return { logs, meta };
   }
 }
 
@@ -105,5 +107,5 @@ function readLogAndMeta(folder: string): { log: Buffer | undefined; meta: Buffer
 async function mergeLog(copy: string): Promise<void> {
   const environment = Environment.open(copy);
   await environment.stopLog().finally(() => environment.close());
-  for (const path of [logFileOf(copy), join(copy, 'lock.mdb')]) rmSync(path, { force: true });
+  for (const path of [...logFilesOf(copy), join(copy, 'lock.mdb')]) rmSync(path, { force: true });
 }

@@ -14,7 +14,16 @@
  * The first tree lists the free pages, the second has the data.
  */
 import { Buffer } from 'node:buffer';
-import { closeSync, existsSync, fstatSync, openSync, readSync } from 'node:fs';
+import {
+  closeSync,
+  existsSync,
+  fstatSync,
+  openSync,
+  readdirSync,
+  readSync,
+  statSync,
+  truncateSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { ConfigError } from '../../platform/config/error.ts';
 
@@ -28,6 +37,8 @@ const META_BYTES = 160;
 const META_PAGES = 2;
 const PAGE_BYTES_MIN = 256;
 const PAGE_BYTES_MAX = 65_536;
+/** A kill can interrupt the write of the meta pages after one page of memory. */
+const FIRST_WRITE_BYTES = 4_096;
 const DEPTH_MAX = 32;
 const NO_ROOT = 2n ** 64n - 1n;
 const PageAt = { number: 0, flags: 18, lower: 20, upper: 22 } as const;
@@ -42,9 +53,31 @@ export function dataFileOf(folder: string): string {
   return join(folder, 'data.mdb');
 }
 
+/** False also if the file is what LMDB leaves when it is killed while creating it. */
+export function hasDataFile(folder: string): boolean {
+  return existsSync(dataFileOf(folder)) && !isUnfinished(folder);
+}
+
+/** Call this before LMDB opens the folder for writing. LMDB takes an empty file for a new one. */
+export function resetUnfinishedDataFile(folder: string): void {
+  if (existsSync(dataFileOf(folder)) && isUnfinished(folder)) truncateSync(dataFileOf(folder));
+}
+
+/**
+ * LMDB creates its lock file, then the data file, and then writes both meta pages. Any other set of files shows a
+ * truncated store: a used shard also has a commit log, and a copied backup has no lock file.
+ */
+function isUnfinished(folder: string): boolean {
+  return (
+    statSync(dataFileOf(folder)).size <= FIRST_WRITE_BYTES &&
+    existsSync(join(folder, 'lock.mdb')) &&
+    !readdirSync(folder).some((name) => name.startsWith('commits.'))
+  );
+}
+
 /** Does nothing if the folder has no data file yet. @throws ConfigError if the file is damaged */
 export function checkDataFile(folder: string): void {
-  if (HAS_THIS_LAYOUT && existsSync(dataFileOf(folder))) withDataFile(folder, (file) => file.check());
+  if (HAS_THIS_LAYOUT && hasDataFile(folder)) withDataFile(folder, (file) => file.check());
 }
 
 /**

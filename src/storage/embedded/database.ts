@@ -3,7 +3,7 @@
  * Two reserved keys sort after all others, which are UTF-8 text:
  *
  *   FF 'revision'  its version is the revision of the database. Its value names the format, and has the mark of
- *                  the commit log while that is in use, so that versions without a log reject the folder
+ *                  the commit log while that is in use, so that versions that can't read it reject the folder
  *   FF 'shape'     its version is the revision of the last change other than a plain commit; watches check it
  */
 import { Buffer } from 'node:buffer';
@@ -16,7 +16,8 @@ const REVISION_KEY = reserved('revision');
 const FORMAT = Buffer.from('holdfast 1');
 /** Add this to every write that watches must notice at once. */
 export const SHAPE_CHANGE = { key: reserved('shape'), value: FORMAT } as const;
-const FORMAT_WITH_LOG = Buffer.from('holdfast 2');
+const FORMAT_WITH_OLD_LOG = Buffer.from('holdfast 2');
+const FORMAT_WITH_LOG = Buffer.from('holdfast 3');
 const FILE_ID_AT = FORMAT_WITH_LOG.length;
 const SALT_AT = FILE_ID_AT + NUMBER_BYTES;
 const MARK_BYTES = SALT_AT + NUMBER_BYTES;
@@ -69,8 +70,11 @@ export class LmdbDatabase implements Database {
 
   mark(): LogMark | undefined {
     const value = this.db.getBinary(REVISION_KEY);
-    if (value?.length !== MARK_BYTES || FORMAT_WITH_LOG.compare(value, 0, FILE_ID_AT) !== 0) return undefined;
+    if (value?.length !== MARK_BYTES) return undefined;
+    const isOld = FORMAT_WITH_LOG.compare(value, 0, FILE_ID_AT) !== 0;
+    if (isOld && FORMAT_WITH_OLD_LOG.compare(value, 0, FILE_ID_AT) !== 0) return undefined;
     return {
+      isOld,
       fileId: value.readUIntLE(FILE_ID_AT, NUMBER_BYTES),
       salt: value.readUIntLE(SALT_AT, NUMBER_BYTES),
     };

@@ -97,12 +97,16 @@ export class DiskGuard {
     return this.errorOf(cause, outcome);
   }
 
-  private errorOf(cause: unknown, outcome: ShardOutcome): ShardError {
+  isNoSpace(cause: unknown): boolean {
     // LMDB's errors have the number in `code`, and Node's have it negated in `errno`.
     const { code: lmdbCode, errno } = cause as { code?: number; errno?: number };
     const code = errno === undefined ? lmdbCode : -errno;
     // LMDB reports EIO if only a part of a write succeeded.
-    const noSpace = NO_SPACE_CODES.has(code) || (code === EIO && this.space().free < SHORT_WRITE_FULL_BYTES);
+    return NO_SPACE_CODES.has(code) || (code === EIO && this.space().free < SHORT_WRITE_FULL_BYTES);
+  }
+
+  private errorOf(cause: unknown, outcome: ShardOutcome): ShardError {
+    const noSpace = this.isNoSpace(cause);
     const message = cause instanceof Error ? cause.message : String(cause);
     const detail = `${this.folder} ${noSpace ? 'is full' : 'cannot be written'}: ${message}`;
     return new ShardError(outcome, detail, { noSpace, cause });

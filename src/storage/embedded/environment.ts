@@ -10,6 +10,9 @@
  * and only then does the promise resolve and any reader see the change.
  * Commits normally avoid these two flushes through the log (log/commit-log.ts).
  *
+ * Lost files. A write is confirmed only if a restart would find it. If the log fails or is lost, its commits move
+ * from memory into LMDB. If the data file is lost, all writes fail, and folder-guard.ts takes over.
+ *
  * Threads. Every worker thread opens the folder. lmdb-js shares one LMDB environment between them, whose
  * writer lock orders their transactions. The callback of a transaction runs on the thread that started
  * it, while a thread of libuv's pool holds the lock; that pool thread then writes and flushes. So each
@@ -26,6 +29,8 @@ import {
   mkdirSync,
   openSync,
   realpathSync,
+  rmSync,
+  statSync,
 } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
@@ -36,18 +41,27 @@ import { ConfigError } from '../../platform/config/error.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { inheritOwner } from '../owned-files.ts';
 import { ShardError, type ShardOutcome } from '../store.ts';
-import { checkDataFile, damagedFile, dataFileOf } from './data-file.ts';
+import { checkDataFile, damagedFile, dataFileOf, hasDataFile, resetUnfinishedDataFile } from './data-file.ts';
 import { LmdbDatabase } from './database.ts';
 import { DiskGuard } from './disk-guard.ts';
+import { fileAt, type FileIdentity, isSameFile } from './file-identity.ts';
 import { flushFolder, writesThrough } from './flush.ts';
+import { lockShardPath } from './folder-lock.ts';
 import { lmdb } from './lmdb.ts';
-import { type Appended, CommitLog, type LogUse } from './log/commit-log.ts';
-import { DiskLogFile, logFileOf } from './log/file.ts';
+import { type Appended, AppendFailure, CommitLog, type LogUse } from './log/commit-log.ts';
+import { DiskLogFile, logFileOf, logFilesOf, LogLost } from './log/file.ts';
 import { LogDamage, type Edit } from './log/format.ts';
+import { transact } from './open-transactions.ts';
 import { Snapshot } from './snapshot.ts';
 
 /** LMDB allows 1978 bytes. */
 const KEY_BYTES_MAX = 1_024;
+
+/** How often an idle writer checks that its log is still there. */
+const LOG_CHECK_MS = 100;
+
+/** After an I/O error in the log, commits go through LMDB for this long. */
+const LOG_PAUSE_MS = 30_000;
 
 /** Address space, not memory or disk. LMDB grows beyond it automatically, but remaps the file each time. */
 export const MAP_BYTES = 1024 * 1024 * 1024;
@@ -81,6 +95,8 @@ const opened = new Map<string, Environment>();
 const checked = new Set<string>();
 
 export class Environment {
+  /** Is told of each failure of the commit log in this thread. The commits are then saved in LMDB. */
+  onLogFailure: (cause: unknown) => void = () => {};
   readonly folder: string;
   readonly disk: DiskGuard;
   readonly db: RootDatabase<Uint8Array, Buffer>;
@@ -89,7 +105,18 @@ export class Environment {
   private readonly log: CommitLog;
   /** A descriptor of the data file, on systems where LMDB leaves its meta page in the drive's cache. */
   private readonly cacheFlusher: number | undefined;
+  private readonly dataPath: string;
+  private readonly dataFile: FileIdentity;
+  /** The main thread locks the shard for the whole process. */
+  private readonly lockReleases: (() => void)[];
+  private readonly logCheck: NodeJS.Timeout;
   private users = 1;
+  /** The highest revision that this thread has seen in LMDB. */
+  private storedRevision = 0;
+  private logPausedUntil = 0;
+  /** The log has failed, and so has the attempt to save its commits in LMDB. */
+  private isLogUnsaved = false;
+  private hasOldLog: boolean;
   private hasWritten = false;
 
   /** Opens the folder, and creates it if needed. Reuses the environment that this thread has open. */
@@ -100,9 +127,15 @@ export class Environment {
       present.users++;
       return present;
     }
-    const environment = new Environment(path, readOnly);
-    opened.set(path, environment);
-    return environment;
+    const lockReleases: (() => void)[] = [];
+    try {
+      const environment = new Environment(path, readOnly, lockReleases);
+      opened.set(path, environment);
+      return environment;
+    } catch (error) {
+      for (const release of lockReleases) release();
+      throw error;
+    }
   }
 
   /** How many shards this thread has open. */
@@ -110,12 +143,19 @@ export class Environment {
     return opened.size;
   }
 
-  private constructor(folder: string, readOnly: boolean) {
+  private constructor(folder: string, readOnly: boolean, lockReleases: (() => void)[]) {
     this.folder = folder;
+    this.dataPath = dataFileOf(folder);
+    this.lockReleases = lockReleases;
     this.disk = new DiskGuard(folder);
-    const isNew = !existsSync(dataFileOf(folder));
+    const isNew = !hasDataFile(folder);
     if (isNew) mkdirSync(folder, { recursive: true });
     if (isMainThread && !checked.has(folder)) this.checkFiles(isNew);
+    const mustLock = isMainThread && !readOnly;
+    // Opening a shard that another process uses would reset that process's mutexes.
+    if (mustLock)
+      for (const path of isNew ? [folder] : [folder, this.dataPath]) lockReleases.push(lockShardPath(path));
+    if (mustLock) resetUnfinishedDataFile(folder);
     const options: RootDatabaseOptionsWithPath = {
       path: folder,
       noSubdir: false,
@@ -130,11 +170,15 @@ export class Environment {
       eventTurnBatching: false,
     };
     this.db = lmdb().open<Uint8Array, Buffer>(options);
+    if (mustLock && isNew) lockReleases.push(lockShardPath(this.dataPath));
+    this.dataFile = statSync(this.dataPath, { bigint: true });
     for (const path of [folder, dataFileOf(folder), join(folder, 'lock.mdb')]) inheritOwner(path);
     if (isNew) for (const path of [folder, dirname(folder), dirname(dirname(folder))]) flushFolder(path);
     this.database = new LmdbDatabase(this.db);
-    this.logFile = new DiskLogFile(folder);
+    this.logFile = new DiskLogFile(folder, (cause) => this.logFailed(cause));
     this.log = this.openLog();
+    this.hasOldLog = existsSync(logFileOf(folder, { isOld: true }));
+    this.logCheck = setInterval(() => this.checkLog(), LOG_CHECK_MS).unref();
     this.cacheFlusher = readOnly || writesThrough() ? undefined : openSync(dataFileOf(folder), 'r+');
   }
 
@@ -144,7 +188,8 @@ export class Environment {
     const lockFile = join(folder, 'lock.mdb');
     for (const path of [dataFileOf(folder), lockFile])
       accessSync(existsSync(path) ? path : folder, constants.R_OK | constants.W_OK);
-    if (existsSync(logFileOf(folder))) accessSync(logFileOf(folder), constants.R_OK | constants.W_OK);
+    for (const path of logFilesOf(folder))
+      if (existsSync(path)) accessSync(path, constants.R_OK | constants.W_OK);
     checkDataFile(folder);
     const obstacle = isNew || !existsSync(lockFile) ? this.disk.obstacle() : undefined;
     if (obstacle !== undefined) throw obstacle;
@@ -158,10 +203,11 @@ export class Environment {
         throw new ConfigError(`${folder} holds data of another program or of another version of Holdfast`);
       return new CommitLog(database, this.logFile, (name, bytes) => database.sharedMemory(name, bytes));
     } catch (error) {
+      const mark = error instanceof LogDamage ? database.mark() : undefined;
       void this.db.close();
       if (!(error instanceof LogDamage)) throw error;
       // `holdfast doctor` opens links to the files.
-      throw damagedFile(logFileOf(dirname(realpathSync(dataFileOf(folder)))), error.message);
+      throw damagedFile(logFileOf(dirname(realpathSync(dataFileOf(folder))), mark), error.message);
     }
   }
 
@@ -171,7 +217,9 @@ export class Environment {
     if (this.users === 1 && this.hasWritten) await this.stopLog().catch(onUnclean);
     if (--this.users > 0) return;
     opened.delete(this.folder);
+    clearInterval(this.logCheck);
     await Promise.all([this.db.close(), this.logFile.close()]);
+    for (const release of this.lockReleases) release();
     if (this.cacheFlusher !== undefined) closeSync(this.cacheFlusher);
   }
 
@@ -180,6 +228,64 @@ export class Environment {
     const obstacle = this.obstacle(0);
     if (obstacle !== undefined) throw obstacle;
     await this.write(() => undefined, 'stop');
+  }
+
+  /** Whether the next commit may go through the log. Call `obstacle` first. */
+  get mayLog(): boolean {
+    return this.disk.hasRoomForLog && performance.now() >= this.logPausedUntil;
+  }
+
+  private logFailed(cause: unknown): void {
+    if (!(cause instanceof LogLost)) this.logPausedUntil = performance.now() + LOG_PAUSE_MS;
+    this.onLogFailure(cause);
+    // The caller may be in a transaction, or hold the log's mutex.
+    queueMicrotask(() => void this.saveLog());
+  }
+
+  private checkLog(): void {
+    if (this.isLogUnsaved) void this.saveLog();
+    try {
+      if (this.logFile.id !== undefined) this.log.checkFile();
+    } catch {
+      // The file has called `logFailed`.
+    }
+  }
+
+  /** If the disk rejects this, the next write reports it, and `checkLog` tries again. */
+  private async saveLog(): Promise<void> {
+    this.isLogUnsaved = false;
+    if (this.users > 0) await this.stopLog().catch(() => (this.isLogUnsaved = true));
+  }
+
+  /**
+   *   displaced    the path no longer leads to the open file
+   *   overwritten  the file has gone back to an older state
+   */
+  dataFileState(): 'intact' | 'displaced' | 'overwritten' {
+    if (this.isDisplaced()) return 'displaced';
+    this.database.refresh();
+    return this.hasGoneBack() ? 'overwritten' : 'intact';
+  }
+
+  private isDisplaced(): boolean {
+    return !isSameFile(this.dataFile, fileAt(this.dataPath));
+  }
+
+  private hasGoneBack(): boolean {
+    const revision = this.database.revision();
+    if (revision < this.storedRevision) return true;
+    this.storedRevision = revision;
+    return false;
+  }
+
+  private dataFileLost(outcome: ShardOutcome): ShardError {
+    return new ShardError(outcome, `${this.dataPath} was deleted or replaced`);
+  }
+
+  /** Writes a data file with all commits into the empty folder `target`, after the shard's own was displaced. */
+  async copyOpenFile(target: string): Promise<void> {
+    await this.explained(transact(this.db, () => this.log.transact('stop', () => undefined)));
+    await this.db.backup(target, true);
   }
 
   /** Moves the log's commits into LMDB, if this thread is a writer and the disk allows it. */
@@ -209,33 +315,60 @@ export class Environment {
   write<T>(run: (current: Snapshot) => T, logUse: LogUse = 'keep'): Promise<T> {
     let phase: 'waiting' | 'written' | 'over' = 'waiting';
     this.hasWritten = true;
-    const transaction = this.db.transaction(() => {
+    const transaction = transact(this.db, () => {
       if (phase === 'over') return undefined;
+      if (this.isDisplaced() || this.hasGoneBack()) throw this.dataFileLost('rejected');
       phase = 'written';
       return this.log.transact(logUse, () => run(new Snapshot(this.database)));
     }) as Promise<T>;
-    return this.inTime(this.afterCacheFlush(this.explained(transaction)), () => {
+    return this.inTime(this.confirmed(this.explained(transaction)), () => {
       const outcome = phase === 'written' ? 'unknown' : 'rejected';
       phase = 'over';
       return outcome;
     });
   }
 
-  private async afterCacheFlush<T>(written: Promise<T>): Promise<T> {
+  private async confirmed<T>(written: Promise<T>): Promise<T> {
     const result = await written;
     if (this.cacheFlusher !== undefined) await this.orUnknown(promisify(fdatasync)(this.cacheFlusher));
+    if (this.dataFileState() !== 'intact') throw this.dataFileLost('unknown');
+    if (this.hasOldLog && this.database.mark()?.isOld !== true) {
+      this.hasOldLog = false;
+      rmSync(logFileOf(this.folder, { isOld: true }), { force: true });
+    }
     return result;
   }
 
   /** Commits through the log. See `Appended`. */
   append(termKey: Buffer, expectedRevision: number, edits: readonly Edit[]): Appended {
     const appended = this.log.append(termKey, expectedRevision, edits);
-    return typeof appended === 'string' ? appended : this.inTime(this.orUnknown(appended), () => 'unknown');
+    if (typeof appended === 'string') return appended;
+    const confirmed = appended.then(
+      (revision) => {
+        if (this.isDisplaced()) throw this.dataFileLost('unknown');
+        return revision;
+      },
+      (failure: unknown) => this.saveFailed(failure),
+    );
+    return this.inTime(confirmed, () => 'unknown');
+  }
+
+  /** Makes a commit durable in LMDB that the log could not take. */
+  private async saveFailed(failure: unknown): Promise<number> {
+    if (!(failure instanceof AppendFailure)) throw this.disk.failed(failure, 'unknown');
+    const { cause, revision } = failure;
+    if (this.disk.isNoSpace(cause)) throw this.disk.failed(cause, 'unknown');
+    try {
+      await this.stopLog();
+    } catch (error) {
+      throw new ShardError('unknown', (error as Error).message, error as ShardError);
+    }
+    return revision;
   }
 
   /** Resolves when the transactions that are in progress in any thread have ended. It flushes nothing. */
   async transactionsEnded(): Promise<void> {
-    await this.inTime(this.explained(this.db.transaction(() => undefined)), () => 'rejected');
+    await this.inTime(this.explained(transact(this.db, () => undefined)), () => 'rejected');
   }
 
   private explained<T>(transaction: Promise<T>): Promise<T> {

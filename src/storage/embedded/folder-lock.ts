@@ -1,25 +1,13 @@
 /**
- * Locks a data folder to one process. LMDB would allow a second process, and
- * without leases both would own every slot.
+ * Locks a data folder and its shards to one process. LMDB would allow a second process, but the commit log is in
+ * one process's memory, and without leases both would own every slot.
  *
- * The lock is `flock` on a file in the folder, through a file descriptor that
- * this process keeps open. The kernel releases it when the process ends, also
- * after `kill -9`. It does not depend on process ids, which can be reused, and
- * it works between containers that share the folder and the kernel, whatever
- * their namespaces.
- *
- * Node cannot call flock. On Linux the program `flock` (util-linux, busybox)
- * locks the descriptor that it inherits. Such a lock belongs to the open file,
- * not to the process that requested it, so it remains when that program ends. On
- * macOS and the BSDs `open` can take the lock. Windows has neither.
- *
- * Alternatives that do not work: a file with the pid (stale after a kill, wrong
- * after the pid is reused or in another container), an abstract socket
- * (invisible in another network namespace), a socket in the folder (removing a
- * stale one is a race), fcntl locks like those of LMDB (lost when any descriptor
- * of the file is closed, which lmdb-js does for each thread).
+ *   locked             against a second process that
+ *   the data folder    has the same folder. Cleaners such as systemd-tmpfiles also skip a locked folder
+ *   holdfast.lock      is of version 0.11.0, which looks only there. The file also names the holder
+ *   a shard's folder   reaches the shard from another data folder, through a link or a mount
+ *   its data file      has a link to only that file
  */
-import { spawnSync } from 'node:child_process';
 import {
   closeSync,
   constants,
@@ -27,132 +15,186 @@ import {
   fsyncSync,
   ftruncateSync,
   mkdirSync,
-  openSync,
+  readdirSync,
   readFileSync,
-  statSync,
   writeSync,
 } from 'node:fs';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { inheritOwner } from '../owned-files.ts';
+import { dataFileOf } from './data-file.ts';
+import { fileAt, isSameFile } from './file-identity.ts';
+import { type Flock, FolderLockError, tryFlock } from './flock.ts';
 
-export interface FolderLock {
-  /** Releases the folder. Close all stores in it first. */
-  release(): void;
-}
-
-/** The folder cannot be locked. The message is one line that can be shown to the user. */
-export class FolderLockError extends Error {
-  override readonly name = 'FolderLockError';
-}
+export { FolderLockError };
 
 /** Another process holds the lock. */
 export class FolderInUse extends FolderLockError {}
 
+/** Another process uses one of the shards, but not this data folder. */
+export class ShardInUse extends FolderInUse {}
+
 /** A name with a dot cannot collide with the folder of a shard. */
 const FILE = 'holdfast.lock';
+const SHARD_NAME = /^[a-z0-9-]{1,32}$/;
 
-const ON_WINDOWS =
-  'embedded shards need flock, which Windows lacks: run Holdfast in WSL 2 or a Linux container, ' +
-  'or use shards in etcd (--shards)';
+/** The folder contains lock tokens, which other users of the machine must not be able to read. */
+const PRIVATE = 0o700;
 
-/** The flag of macOS and the BSDs. Node passes unknown flags to `open`. */
-const O_EXLOCK = 0x20;
-
-/** Where `flock` is installed. A service or a test may run with a PATH that has only Node. */
-const SYSTEM_PATH = '/usr/bin:/bin';
-
-/** Exit code of `flock -n` if another process holds the lock. */
-const HELD = 1;
+/** The locks of this process on shards, which its stores and its `FolderLock` share. */
+const shardLocks = new Map<Flock, { users: number }>();
 
 /**
- * Locks the folder, and creates it if needed. Call it once, on the main thread,
- * before opening any store in the folder. The lock lasts until `release` or the
- * end of the process.
- *
- * @throws FolderLockError with the process that holds the lock, or why locking
- * failed
+ * Locks a shard's folder or data file. Call it on the main thread.
+ * @returns the function that releases the lock
+ * @throws FolderLockError
  */
-export function lockFolder(folder: string): FolderLock {
-  if (process.platform === 'win32') throw new FolderLockError(ON_WINDOWS);
-  const path = join(folder, FILE);
-  const descriptor = open(folder, path);
-  try {
-    if (!hasExlock && !flock(descriptor, path)) throw heldError(folder, path);
-    // Some network file systems grant every lock, so check that a second attempt fails.
-    if (canLockAgain(path)) {
-      throw new FolderLockError(
-        `${folder}: its file system does not keep locks; allowed: a folder on a local disk`,
-      );
-    }
-    writeHolder(descriptor);
-    inheritOwner(path);
-  } catch (error) {
-    closeSync(descriptor);
-    throw error;
-  }
-  return { release: () => closeSync(descriptor) };
+export function lockShardPath(path: string): () => void {
+  const file = fileAt(path);
+  const lock = [...shardLocks.keys()].find((one) => isSameFile(one, file)) ?? tryFlock(path);
+  if (lock === undefined)
+    throw new ShardInUse(
+      `${path} is in use by another process, which reaches it through a link, a mount or another data folder; ` +
+        'allowed: one process for a shard',
+    );
+  const state = shardLocks.get(lock) ?? { users: 0 };
+  shardLocks.set(lock, state);
+  state.users++;
+  return () => {
+    if (--state.users === 0 && shardLocks.delete(lock)) closeSync(lock.descriptor);
+  };
 }
 
-/** Fails as `lockFolder` would on an existing lock file, but writes nothing. @throws FolderLockError */
-export function checkUnlocked(folder: string): void {
-  const path = join(folder, FILE);
-  if (!existsSync(path)) return;
-  const descriptor = open(folder, path);
+export class FolderLock {
+  private readonly folder: string;
+  private readonly file: string;
+  /** Of the folder and of its lock file, by path. */
+  private readonly locks = new Map<string, Flock>();
+  private readonly shardReleases: (() => void)[] = [];
+
+  constructor(folder: string) {
+    this.folder = folder;
+    this.file = join(folder, FILE);
+  }
+
+  /**
+   * Locks the folder and its lock file, unless they are locked already. Creates them if needed.
+   * @returns whether it had to lock the file
+   * @throws FolderLockError
+   */
+  acquire(): boolean {
+    const { folder, file } = this;
+    if (this.holds(file)) return false;
+    return explained(folder, () => {
+      mkdirSync(folder, { recursive: true, mode: PRIVATE });
+      // The folder comes first, so that a process that is turned away never creates the holder's lock file.
+      if (!this.holds(folder)) this.lock(folder, constants.O_RDONLY);
+      // The file is not truncated: until we have the lock, it names the current holder.
+      const { descriptor } = this.lock(file, constants.O_RDWR | constants.O_CREAT);
+      checkLocksAreKept(folder, file);
+      writeHolder(descriptor);
+      inheritOwner(file);
+      return true;
+    });
+  }
+
+  /** Like `acquire`, but locks only what exists, and writes nothing. */
+  acquireExisting(): void {
+    if (!existsSync(this.folder)) return;
+    explained(this.folder, () => {
+      this.lock(this.folder, constants.O_RDONLY);
+      if (existsSync(this.file)) this.lock(this.file, constants.O_RDWR);
+    });
+  }
+
+  /** Locks the shards that have data. A store locks a new one when it creates it. */
+  acquireShards(): void {
+    const { folder } = this;
+    if (!existsSync(folder)) return;
+    explained(folder, () => {
+      for (const name of readdirSync(folder)) {
+        const shard = join(folder, name);
+        if (!SHARD_NAME.test(name) || !existsSync(dataFileOf(shard))) continue;
+        for (const path of [shard, dataFileOf(shard)]) this.shardReleases.push(lockShardPath(path));
+      }
+    });
+  }
+
+  /** Close all stores in the folder first. */
+  release(): void {
+    for (const release of this.shardReleases.splice(0)) release();
+    for (const { descriptor } of this.locks.values()) closeSync(descriptor);
+    this.locks.clear();
+  }
+
+  private holds(path: string): boolean {
+    const lock = this.locks.get(path);
+    return lock !== undefined && isSameFile(lock, fileAt(path));
+  }
+
+  private lock(path: string, flags: number): Flock {
+    const lock = tryFlock(path, flags);
+    if (lock === undefined) throw heldError(this.folder, this.file);
+    const outdated = this.locks.get(path);
+    if (outdated !== undefined) closeSync(outdated.descriptor);
+    this.locks.set(path, lock);
+    return lock;
+  }
+}
+
+/**
+ * Locks the folder, and creates it if needed. Call it once, on the main thread, before opening any store in the
+ * folder. The lock lasts until `release` or the end of the process.
+ *
+ * @throws FolderLockError with the process that holds the lock, or why locking failed
+ */
+export function lockFolder(folder: string): FolderLock {
+  const lock = new FolderLock(folder);
   try {
-    if (!hasExlock && !flock(descriptor, path)) throw heldError(folder, path);
+    lock.acquire();
+    lock.acquireShards();
+  } catch (error) {
+    lock.release();
+    throw error;
+  }
+  return lock;
+}
+
+/** Fails as `lockFolder` would on an existing folder, but writes nothing. @throws FolderLockError */
+export function checkUnlocked(folder: string): void {
+  const lock = new FolderLock(folder);
+  try {
+    lock.acquireExisting();
+    lock.acquireShards();
   } finally {
-    closeSync(descriptor);
+    lock.release();
   }
 }
 
 /** Returns a value that changes whenever a process locks the folder. */
 export function lockGeneration(folder: string): string {
   const path = join(folder, FILE);
-  return `${statSync(path).mtimeMs} ${readFileSync(path, 'utf8')}`;
+  const file = fileAt(path);
+  return file === undefined ? '' : `${file.mtimeNs} ${readFileSync(path, 'utf8')}`;
 }
 
-const hasExlock = process.platform === 'darwin' || process.platform.endsWith('bsd');
-
-/** The folder contains lock tokens, which other users of the machine must not be able to read. */
-const PRIVATE = 0o700;
-
-/** Does not truncate the file: until we have the lock, it names the current holder. */
-function open(folder: string, path: string): number {
-  const flags = constants.O_RDWR | constants.O_CREAT;
+function explained<Result>(folder: string, work: () => Result): Result {
   try {
-    mkdirSync(folder, { recursive: true, mode: PRIVATE });
-    return openSync(path, hasExlock ? flags | O_EXLOCK | constants.O_NONBLOCK : flags, 0o644);
+    return work();
   } catch (error) {
-    const { code, message } = error as NodeJS.ErrnoException;
-    if (hasExlock && code === 'EAGAIN') throw heldError(folder, path);
-    throw new FolderLockError(`${folder}: the data folder cannot be used: ${message}`);
+    if (error instanceof FolderLockError) throw error;
+    throw new FolderLockError(`${folder}: the data folder cannot be used: ${(error as Error).message}`);
   }
 }
 
-/** Returns false if another process holds the lock. */
-function flock(descriptor: number, path: string): boolean {
-  const env = { ...process.env, PATH: [process.env['PATH'], SYSTEM_PATH].filter(Boolean).join(':') };
-  const child = spawnSync('flock', ['-n', '3'], { env, stdio: ['ignore', 'ignore', 'pipe', descriptor] });
-  if (child.status === 0) return true;
-  if (child.status === HELD && child.stderr.length === 0) return false;
-  const missing = (child.error as NodeJS.ErrnoException | undefined)?.code === 'ENOENT';
-  const reason = missing
-    ? 'the program flock is not installed (package util-linux) or not in PATH; embedded shards need it'
-    : child.error?.message ||
-      child.stderr.toString().trim() ||
-      `flock ended with ${child.status ?? child.signal}`;
-  throw new FolderLockError(`${path}: cannot be locked: ${reason}`);
-}
-
-function canLockAgain(path: string): boolean {
-  if (hasExlock) return false;
-  const second = openSync(path, constants.O_RDWR);
-  try {
-    return flock(second, path);
-  } finally {
-    closeSync(second);
-  }
+/** Some network file systems grant every lock, so check that a second attempt fails. */
+function checkLocksAreKept(folder: string, file: string): void {
+  const second = tryFlock(file, constants.O_RDWR);
+  if (second === undefined) return;
+  closeSync(second.descriptor);
+  throw new FolderLockError(
+    `${folder}: its file system does not keep locks; allowed: a folder on a local disk`,
+  );
 }
 
 function writeHolder(descriptor: number): void {

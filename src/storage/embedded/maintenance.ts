@@ -1,12 +1,12 @@
 /** Backups and checks of embedded shards. */
 import { constants, existsSync, statSync, symlinkSync } from 'node:fs';
 import { access, rm } from 'node:fs/promises';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import type { Copier, Maintenance } from '../maintenance.ts';
 import { ShardCopier } from './copy.ts';
-import { checkDataFile, dataFileOf } from './data-file.ts';
+import { checkDataFile, dataFileOf, hasDataFile } from './data-file.ts';
 import { lmdb } from './lmdb.ts';
-import { logFileOf } from './log/file.ts';
+import { logFilesOf } from './log/file.ts';
 import { openEmbeddedStore } from './store.ts';
 
 export const EMBEDDED_MAINTENANCE: Maintenance = {
@@ -16,8 +16,10 @@ export const EMBEDDED_MAINTENANCE: Maintenance = {
   checkFolder: checkLmdbFolder,
   openToRead: (name, folder, scratch) => {
     // Even a reader creates LMDB's lock file, and the server's user might not be able to open this user's.
-    const hasData = Boolean(statSync(dataFileOf(folder), { throwIfNoEntry: false })?.size);
-    if (hasData) for (const fileOf of [dataFileOf, logFileOf]) symlinkSync(fileOf(folder), fileOf(scratch));
+    const hasData = hasDataFile(folder) && statSync(dataFileOf(folder)).size > 0;
+    if (hasData)
+      for (const path of [dataFileOf(folder), ...logFilesOf(folder)])
+        symlinkSync(path, join(scratch, basename(path)));
     return openEmbeddedStore({ name, folder: scratch, readOnly: hasData });
   },
 };
@@ -28,7 +30,7 @@ function openCopier(dataFolder: string, backupFolder: string): Copier {
   return {
     fileOf: ({ name }) => `${name}/data.mdb`,
     copy: async ({ name }) => {
-      if (!existsSync(dataFileOf(join(dataFolder, name)))) return false;
+      if (!hasDataFile(join(dataFolder, name))) return false;
       copier ??= new ShardCopier(dataFolder);
       await copier.copy(name, join(backupFolder, name));
       return true;
@@ -55,7 +57,7 @@ export async function checkLmdbFolder(folder: string): Promise<string> {
     for (const path of [dataFileOf(folder), join(folder, 'lock.mdb')])
       await access(existsSync(path) ? path : folder, constants.R_OK | constants.W_OK);
   }
-  if (!existsSync(dataFileOf(folder))) return 'none yet; the first start creates it';
+  if (!hasDataFile(folder)) return 'none yet; the first start creates it';
   checkDataFile(folder);
   return 'its structure is intact';
 }

@@ -145,7 +145,7 @@ class EmbeddedStore implements ShardStore {
     this.check();
     this.checkDisk(commit.changes, commit.entryEnd - commit.entryAt);
     const { environment } = this;
-    const { database, disk } = environment;
+    const { database, mayLog } = environment;
     const { expectedRevision, changes } = commit;
     const termKey = encodeKey(commit.termKey);
     const edits = [
@@ -154,7 +154,6 @@ class EmbeddedStore implements ShardStore {
       ...changes.map(editOf),
     ];
     if (!changes.every(isUnwatched)) edits.push(SHAPE_CHANGE);
-    const mayLog = disk.hasRoomForLog;
     let appended = mayLog ? environment.append(termKey, expectedRevision, edits) : 'declined';
     if (appended === 'sealed') {
       // Without this wait, two workers could keep the log sealed for each other for ever.
@@ -219,6 +218,10 @@ class EmbeddedStore implements ShardStore {
     });
     this.watches.add(watch);
     return watch;
+  }
+
+  onLogFailure(listener: (cause: unknown) => void): void {
+    this.environment.onLogFailure = listener;
   }
 
   async grantLease(): Promise<string> {

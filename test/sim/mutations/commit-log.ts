@@ -110,8 +110,15 @@ export const COMMIT_LOG_MUTATIONS: readonly Mutation[] = [
   {
     name: 'commit log: a backup leaves out the commit log',
     file: 'src/storage/embedded/copy.ts',
-    find: 'writeFileSync(logFileOf(target), log, ',
-    replace: 'writeFileSync(logFileOf(target), log.fill(0, 4_096), ',
+    find: 'writeFileSync(path, log, ',
+    replace: 'writeFileSync(path, log.fill(0, 4_096), ',
+    tests: STORE_TESTS,
+  },
+  {
+    name: 'commit log: a commit is acknowledged although its file is lost',
+    file: LOG,
+    find: '      this.checkFile();\n',
+    replace: '',
     tests: STORE_TESTS,
   },
   {

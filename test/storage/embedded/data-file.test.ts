@@ -74,6 +74,18 @@ it.each<[string, () => Uint8Array]>([
   expect(readFileSync(dataFileOf(folder)).equals(bytes())).toBe(true);
 });
 
+it.each([0, PAGE_BYTES])('a file of %i bytes from a killed first start counts as new', async (bytes) => {
+  const [fresh, used] = [0, 1].map(() => folderWith(sound.subarray(0, bytes)));
+  for (const folder of [fresh, used]) writeFileSync(join(folder, 'lock.mdb'), '');
+  writeFileSync(join(used, 'commits.dat'), '');
+  expect(() => openEmbeddedStore({ name: 's0', folder: used })).toThrow('is damaged');
+  const store = openEmbeddedStore({ name: 's0', folder: fresh });
+  expect(await store.txn({ compares: [], changes: [{ put: 'a', value: Buffer.of() }] })).toMatchObject({
+    revision: 1,
+  });
+  await store.close();
+});
+
 it('LMDB reads and writes every damaged file that passes the check', () => {
   const sector = fc.nat(sound.length / 512 - 1).map((number) => number * 512);
   const damage = fc.oneof(

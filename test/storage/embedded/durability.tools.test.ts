@@ -51,7 +51,7 @@ it.skipIf(strace === undefined)(
     const opened = lines.filter((line) => line.includes('/data.mdb"'));
     const throughMeta = /= (\d+)$/.exec(opened.find((line) => line.includes('O_DSYNC'))!)![1];
     const data = /= (\d+)$/.exec(opened.filter((line) => !line.includes('O_DSYNC')).at(-1)!)![1];
-    const logOpened = lines.findIndex((line) => /commits\.log".*O_DSYNC/.test(line));
+    const logOpened = lines.findIndex((line) => /commits\.dat".*O_DSYNC/.test(line));
     const log = /= (\d+)$/.exec(lines[logOpened])![1];
     // The order in LMDB must be: write the pages, flush, write the meta page, respond.
     const steps = lines.slice(logOpened).flatMap((line) => {

@@ -1,11 +1,28 @@
 import { spawn, spawnSync, type ChildProcessWithoutNullStreams } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  linkSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { hostname, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { FolderLockError, lockFolder } from '../../../src/storage/embedded/folder-lock.ts';
+import {
+  checkUnlocked,
+  FolderInUse,
+  FolderLockError,
+  lockFolder,
+  ShardInUse,
+} from '../../../src/storage/embedded/folder-lock.ts';
+import { openEmbeddedStore } from '../../../src/storage/embedded/store.ts';
 import { compileScript, type Script } from './compile.ts';
 
 vi.mock('node:child_process', { spy: true });
@@ -66,6 +83,30 @@ describe('the lock of a data folder', () => {
     );
     expect(() => lockFolder(folder)).toThrow(FolderLockError);
   });
+
+  it('holds without its lock file, which a second process then leaves alone', async () => {
+    await start();
+    rmSync(join(folder, 'holdfast.lock'));
+    for (const attempt of [lockFolder, checkUnlocked]) expect(() => attempt(folder)).toThrow(FolderInUse);
+    expect(existsSync(join(folder, 'holdfast.lock'))).toBe(false);
+  });
+
+  it.each(['folder', 'file', 'hard'])(
+    'covers a shard that another data folder reaches by a %s link',
+    async (kind) => {
+      const [shard, other] = [join(folder, 's0'), join(folder, 'other.data')];
+      await openEmbeddedStore({ name: 's0', folder: shard }).close();
+      const held = await start();
+      mkdirSync(kind === 'folder' ? other : join(other, 'x'), { recursive: true });
+      if (kind === 'folder') symlinkSync(shard, join(other, 'x'));
+      else (kind === 'file' ? symlinkSync : linkSync)(join(shard, 'data.mdb'), join(other, 'x', 'data.mdb'));
+      for (const attempt of [lockFolder, checkUnlocked]) expect(() => attempt(other)).toThrow(ShardInUse);
+      // As when an operator adds the shard to a running server.
+      expect(() => openEmbeddedStore({ name: 'x', folder: join(other, 'x') })).toThrow(ShardInUse);
+      await kill(held.child);
+      lockFolder(other).release();
+    },
+  );
 
   it('is free immediately after kill -9, every time', async () => {
     for (let i = 0; i < 5; i++) {

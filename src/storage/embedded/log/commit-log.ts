@@ -11,6 +11,7 @@
  *   parallel, none waits for another, and the durable commits never have a gap.
  * - Readers see only durable edits.
  * - Every LMDB transaction first copies all edits into LMDB, and stores a new salt, which invalidates all frames.
+ * - A write counts as failed if the file has meanwhile been deleted, replaced or overwritten.
  * - After a crash, a failed write or a failed transaction, the log stays sealed until a transaction succeeds.
  */
 import { Buffer } from 'node:buffer';
@@ -51,14 +52,18 @@ export interface Database {
 export interface LogFile {
   /** The id of the file that `prepare` has opened. */
   readonly id: number | undefined;
-  read(): Buffer | undefined;
-  /** Opens a durable log for writing, and creates it if needed. Leaves `id` undefined if that must wait. */
+  read(mark: LogMark): Buffer | undefined;
+  /** Opens a durable log for writing, and creates it if needed. Leaves `id` undefined if that fails. */
   prepare(newId: number): void;
   /**
    * Resolves when the bytes are durable.
    * @param isFirst no frame with this salt is durable yet
    */
   write(at: number, frame: Buffer, isFirst: boolean): Promise<void>;
+  /** Throws unless recovery would find the open file, with its size and header. */
+  check(): void;
+  /** Throws unless the block at this offset starts a frame with this salt. */
+  checkFrame(at: number, salt: number): void;
 }
 
 /** What a transaction does with the log: start to use it, leave it as it is, or stop using it. */
@@ -70,6 +75,16 @@ export type LogUse = 'start' | 'keep' | 'stop';
  *   declined  the commit must go through LMDB, which also decides whether its term is valid
  */
 export type Appended = Promise<number> | 'sealed' | 'declined';
+
+/** A commit is in memory, but may not be durable. The next transaction applies it. */
+export class AppendFailure extends Error {
+  readonly revision: number;
+
+  constructor(revision: number, cause: unknown) {
+    super('the commit log could not be written', { cause });
+    this.revision = revision;
+  }
+}
 
 export class CommitLog {
   private readonly database: Database;
@@ -98,7 +113,7 @@ export class CommitLog {
     database.refresh();
     const mark = database.mark();
     if (mark !== undefined) {
-      const edits = recoverEdits(this.file.read(), mark, database.revision());
+      const edits = recoverEdits(this.file.read(mark), mark, database.revision());
       fields[Field.editsSalt] = mark.salt;
       fields[Field.end] = edits.reduce((at, edit) => writeEdit(shared.edits, at, edit, edit.revision), 0);
       fields[Field.durableRevision] = edits.at(-1)?.revision ?? 0;
@@ -127,8 +142,8 @@ export class CommitLog {
   }
 
   /**
-   * Commits the edits if the term key has `expectedRevision`. It has copied them when it returns. If the promise
-   * rejects, the next transaction still applies the commit.
+   * Commits the edits if the term key has `expectedRevision`. It has copied them when it returns. The promise
+   * rejects with an `AppendFailure`.
    */
   append(termKey: Buffer, expectedRevision: number, edits: readonly Edit[]): Appended {
     const { database, shared } = this;
@@ -154,6 +169,7 @@ export class CommitLog {
     const { fields } = this.shared;
     fields[Field.editsSalt] = salt;
     fields[Field.end] = fields[Field.durableEnd] = fields[Field.durableRevision] = 0;
+    fields[Field.durableFrameAt] = 0;
     // A slow write of an outdated frame must not land on a new one.
     if (fields[Field.writesInFlight] === 0) fields[Field.frameAt] = BLOCK_BYTES;
   }
@@ -184,24 +200,39 @@ export class CommitLog {
     this.isWriting = true;
     try {
       await this.file.write(at, frame, isFirst);
+      this.checkFile();
     } catch (error) {
       this.locked(() => {
         fields[Field.writesInFlight]--;
         fields[Field.failedWrites]++;
         fields[Field.openSalt] = 0;
       });
-      throw error;
+      throw new AppendFailure(revision, error);
     } finally {
       this.isWriting = false;
     }
     return this.locked(() => {
       fields[Field.writesInFlight]--;
-      if (fields[Field.failedWrites] !== failedWrites) throw new Error("another thread's write has failed");
+      if (fields[Field.failedWrites] !== failedWrites)
+        throw new AppendFailure(revision, new Error("another thread's write has failed"));
       if (fields[Field.editsSalt] === salt && end > fields[Field.durableEnd]) {
         fields[Field.durableEnd] = end;
         fields[Field.durableRevision] = revision;
+        fields[Field.durableFrameAt] = at;
       }
       return revision;
+    });
+  }
+
+  /** Throws if the file has lost durable commits. An older copy of it lacks at least the last durable frame. */
+  checkFile(): void {
+    const { fields } = this.shared;
+    this.file.check();
+    // The mutex keeps other threads from reusing the frame's blocks.
+    this.locked(() => {
+      const at = fields[Field.durableFrameAt];
+      const salt = fields[Field.editsSalt];
+      if (at !== 0 && salt === fields[Field.openSalt]) this.file.checkFrame(at, salt);
     });
   }
 
@@ -211,10 +242,10 @@ export class CommitLog {
     const { fields } = this.shared;
     const before = database.revision();
     const mark = database.mark();
-    let fileId = use === 'stop' ? undefined : mark?.fileId;
+    let fileId = use === 'stop' || mark?.isOld === true ? undefined : mark?.fileId;
     if (use === 'start' && (fileId === undefined || fileId !== this.file.id)) {
       this.file.prepare(randomNumber());
-      fileId = this.file.id ?? fileId;
+      fileId = this.file.id;
     }
     const salt = randomNumber();
     const previousSalt = this.locked(() => {

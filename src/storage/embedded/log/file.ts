@@ -16,23 +16,40 @@ import {
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { inheritOwner } from '../../owned-files.ts';
+import { fileAt, type FileIdentity, isSameFile } from '../file-identity.ts';
 import { flushFolder, writesThrough } from '../flush.ts';
 import type { LogFile } from './commit-log.ts';
-import { BLOCK_BYTES, encodeHeader, fileIdOf, LOG_BYTES } from './format.ts';
+import {
+  BLOCK_BYTES,
+  BLOCK_START_BYTES,
+  encodeHeader,
+  fileIdOf,
+  isFrameOf,
+  isHeaderOf,
+  LOG_BYTES,
+  type LogMark,
+} from './format.ts';
 
-const OUT_OF_DESCRIPTORS: ReadonlySet<string | undefined> = new Set(['EMFILE', 'ENFILE']);
-
-export function logFileOf(folder: string): string {
-  return join(folder, 'commits.log');
+/** The log's name doesn't end in `.log`, which cleaners delete. That of 0.11.0 did. */
+export function logFileOf(folder: string, mark?: Pick<LogMark, 'isOld'>): string {
+  return join(folder, mark?.isOld === true ? 'commits.log' : 'commits.dat');
 }
+
+/** The paths at which a shard may have a log. */
+export function logFilesOf(folder: string): string[] {
+  return [logFileOf(folder), logFileOf(folder, { isOld: true })];
+}
+
+/** The file was deleted, replaced or overwritten. The disk itself works. */
+export class LogLost extends Error {}
 
 /**
  * Returns undefined if there is no log. It reads from the end, in case another process is writing: a frame is
  * then never seen without the earlier frames that it relies on.
  */
-export function readLog(folder: string): Buffer | undefined {
-  if (!existsSync(logFileOf(folder))) return undefined;
-  const descriptor = openSync(logFileOf(folder), 'r');
+export function readLog(path: string): Buffer | undefined {
+  if (!existsSync(path)) return undefined;
+  const descriptor = openSync(path, 'r');
   try {
     const log = Buffer.alloc(Math.min(LOG_BYTES, fstatSync(descriptor).size));
     for (let at = LOG_BYTES - BLOCK_BYTES; at >= 0; at -= BLOCK_BYTES)
@@ -43,29 +60,41 @@ export function readLog(folder: string): Buffer | undefined {
   }
 }
 
+interface OpenFile extends FileIdentity {
+  readonly id: number;
+  readonly descriptor: number;
+}
+
 export class DiskLogFile implements LogFile {
   private readonly folder: string;
-  private opened: { readonly id: number; readonly descriptor: number } | undefined;
+  private readonly path: string;
+  private readonly onFailure: (cause: unknown) => void;
+  private readonly blockStart = Buffer.alloc(BLOCK_START_BYTES);
+  private opened: OpenFile | undefined;
   /** The last write. It never rejects. */
   private written: Promise<unknown> = Promise.resolve();
 
-  constructor(folder: string) {
+  /** @param onFailure is told why a call has failed. The file is then closed until the next `prepare` */
+  constructor(folder: string, onFailure: (cause: unknown) => void) {
     this.folder = folder;
+    this.path = logFileOf(folder);
+    this.onFailure = onFailure;
   }
 
   get id(): number | undefined {
     return this.opened?.id;
   }
 
-  read(): Buffer | undefined {
-    return readLog(this.folder);
+  read(mark: LogMark): Buffer | undefined {
+    return readLog(logFileOf(this.folder, mark));
   }
 
   prepare(newId: number): void {
     void this.close();
-    const path = logFileOf(this.folder);
+    const { path } = this;
     try {
-      const presentId = fileIdOf(this.read());
+      const presentId = fileIdOf(readLog(path));
+      if (presentId === undefined) rmSync(path, { force: true });
       const descriptor = openSync(path, constants.O_WRONLY | constants.O_CREAT);
       try {
         inheritOwner(path);
@@ -80,18 +109,50 @@ export class DiskLogFile implements LogFile {
         closeSync(descriptor);
       }
       flushFolder(this.folder);
-      const flags = constants.O_WRONLY | (writesThrough() ? constants.O_DSYNC : 0);
-      this.opened = { id: presentId ?? newId, descriptor: openSync(path, flags) };
+      const writer = openSync(path, constants.O_RDWR | (writesThrough() ? constants.O_DSYNC : 0));
+      const { dev, ino } = fstatSync(writer, { bigint: true });
+      this.opened = { id: presentId ?? newId, descriptor: writer, dev, ino };
     } catch (error) {
-      // Commits go on through LMDB, which needs no further descriptor. The process reports the shortage.
-      if (!OUT_OF_DESCRIPTORS.has((error as NodeJS.ErrnoException).code)) throw error;
+      this.onFailure(error);
     }
+  }
+
+  check(): void {
+    const { opened, path } = this;
+    if (opened === undefined) throw new LogLost(`${path} was closed during a write`);
+    try {
+      const file = fileAt(path);
+      if (!isSameFile(opened, file)) throw new LogLost(`${path} was ${file ? 'replaced' : 'deleted'}`);
+      if (Number(file!.size) !== LOG_BYTES) throw new LogLost(`${path} was truncated`);
+    } catch (error) {
+      this.fail(error);
+    }
+    if (!isHeaderOf(this.startOfBlock(0), opened.id)) this.fail(new LogLost(`${path} was overwritten`));
+  }
+
+  checkFrame(at: number, salt: number): void {
+    if (!isFrameOf(this.startOfBlock(at), salt)) this.fail(new LogLost(`${this.path} was overwritten`));
+  }
+
+  private startOfBlock(at: number): Buffer {
+    try {
+      readSync(this.opened!.descriptor, this.blockStart.fill(0), 0, BLOCK_START_BYTES, at);
+    } catch (error) {
+      this.fail(error);
+    }
+    return this.blockStart;
+  }
+
+  private fail(cause: unknown): never {
+    void this.close();
+    this.onFailure(cause);
+    throw cause;
   }
 
   write(at: number, frame: Buffer, isFirst: boolean): Promise<void> {
     const written = writeDurably(this.opened!.descriptor, at, frame, isFirst);
     this.written = written.catch(() => undefined);
-    return written;
+    return written.catch((error: unknown) => this.fail(error));
   }
 
   /** Waits for the last write, whose descriptor must not be reused for another file meanwhile. */

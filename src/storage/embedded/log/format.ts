@@ -31,6 +31,8 @@ export interface LogMark {
   readonly fileId: number;
   /** Identifies the frames that continue this state of LMDB. Every transaction draws a new salt. */
   readonly salt: number;
+  /** The mark is that of 0.11.0, whose log has another name. Such a log is recovered, but never written. */
+  readonly isOld?: boolean;
 }
 
 /** Puts a value, or deletes the keys in [key, upTo). */
@@ -64,6 +66,19 @@ export function encodeHeader(fileId: number): Buffer {
 export function fileIdOf(log: Buffer | undefined): number | undefined {
   if (log?.length !== LOG_BYTES || !MAGIC.equals(log.subarray(0, MAGIC.length))) return undefined;
   return log.readUIntLE(MAGIC.length, NUMBER_BYTES);
+}
+
+/** How many bytes at the start of a block `isHeaderOf` and `isFrameOf` need. */
+export const BLOCK_START_BYTES = MAGIC.length + NUMBER_BYTES;
+
+export function isHeaderOf(block: Buffer, fileId: number): boolean {
+  return (
+    MAGIC.compare(block, 0, MAGIC.length) === 0 && block.readUIntLE(MAGIC.length, NUMBER_BYTES) === fileId
+  );
+}
+
+export function isFrameOf(block: Buffer, salt: number): boolean {
+  return block.readUIntLE(FrameAt.salt, NUMBER_BYTES) === salt;
 }
 
 export function editBytes(edit: Edit): number {

@@ -21,6 +21,8 @@ export const Field = {
   frameAt: 6,
   writesInFlight: 7,
   failedWrites: 8,
+  /** The file offset of the frame that made `durableRevision` durable, or 0 if this process has written none. */
+  durableFrameAt: 9,
 } as const;
 
 const FIELDS = Object.keys(Field).length;

@@ -39,6 +39,8 @@ export class ModelDisk {
       id: undefined as number | undefined,
       read: () => content ?? this.medium,
       prepare: () => void (file.id = FILE_ID),
+      check: () => {},
+      checkFrame: () => {},
       write: (at: number, bytes: Buffer) =>
         new Promise<void>((resolve, reject) => {
           this.inFlight.push({ at, bytes, end: (error) => (error ? reject(error) : resolve()) });

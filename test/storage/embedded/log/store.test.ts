@@ -58,7 +58,8 @@ async function journalOf(shard: ShardStore): Promise<string[]> {
 /** Copies the files as a crash would leave them. */
 function crashInto(name: string): void {
   fs.mkdirSync(at(name));
-  for (const file of ['data.mdb', 'commits.log']) fs.copyFileSync(at('s0', file), at(name, file));
+  for (const file of ['data.mdb', 'commits.dat'].filter((one) => fs.existsSync(at('s0', one))))
+    fs.copyFileSync(at('s0', file), at(name, file));
 }
 
 /** What versions without a log compare with `holdfast 1`. */
@@ -70,7 +71,7 @@ async function formatOf(name: string): Promise<string> {
 }
 
 function mock(
-  name: 'write' | 'fdatasync' | 'statfsSync' | 'openSync',
+  name: 'write' | 'fdatasync' | 'statfsSync' | 'openSync' | 'writeSync',
   implementation: (...args: any[]) => unknown,
 ) {
   const spy = vi.spyOn(fs, name).mockImplementation(implementation as never);
@@ -166,7 +167,7 @@ it('the status counts the space that logged commits have used and freed', async 
 
 it('reuses the file when it is full', async () => {
   for (let i = 100; i < 700; i++) await commit(`j${i}`);
-  expect(fs.readFileSync(at('s0', 'commits.log')).includes('j699j699')).toBe(true);
+  expect(fs.readFileSync(at('s0', 'commits.dat')).includes('j699j699')).toBe(true);
   crashInto('crashed');
   expect(await journalOf(openShard('crashed'))).toHaveLength(604);
 });
@@ -174,8 +175,8 @@ it('reuses the file when it is full', async () => {
 it('the data file is complete after a close, and marked as incomplete after a crash', async () => {
   crashInto('crashed');
   await store.close();
-  expect([await formatOf('s0'), await formatOf('crashed')]).toEqual(['holdfast 1', 'holdfast 2']);
-  fs.rmSync(at('s0', 'commits.log'));
+  expect([await formatOf('s0'), await formatOf('crashed')]).toEqual(['holdfast 1', 'holdfast 3']);
+  fs.rmSync(at('s0', 'commits.dat'));
   expect(await journalOf(openShard('s0'))).toEqual(ALL);
 });
 
@@ -198,14 +199,84 @@ it('after a crash, readers and backups find the commits and change nothing', asy
 
 it('a damaged or missing log stops the start, with its path', () => {
   crashInto('crashed');
-  const path = at('crashed', 'commits.log');
+  const path = at('crashed', 'commits.dat');
   fs.writeFileSync(path, fs.readFileSync(path).fill(0, 2 * BLOCK_BYTES, 3 * BLOCK_BYTES));
-  expect(() => openShard('crashed')).toThrow(/crashed.commits\.log is damaged: .*revision 4.*backup/);
+  expect(() => openShard('crashed')).toThrow(/crashed.commits\.dat is damaged: .*revision 4.*backup/);
   fs.rmSync(path);
-  expect(() => openShard('crashed')).toThrow(/commits\.log is damaged: it is missing/);
+  expect(() => openShard('crashed')).toThrow(/commits\.dat is damaged: it is missing/);
 });
 
-it('after a failed write, the outcome is unknown, and the next write goes through LMDB', async () => {
+/** Each is given a copy of the log that lacks the last commit. */
+const LOSSES: [string, (log: string, copy: string) => void][] = [
+  ['deleted', (log) => fs.rmSync(log)],
+  ['replaced', (log, copy) => fs.renameSync(copy, log)],
+  ['overwritten', (log, copy) => fs.copyFileSync(copy, log)],
+  ['truncated', (log) => fs.truncateSync(log)],
+];
+
+it.each(LOSSES.flatMap(([how, lose]) => ['busy', 'idle'].map((state) => ({ how, lose, state }))))(
+  'a log that is $how while the shard is $state loses no commit, and is reported',
+  async ({ how, lose, state }) => {
+    const onFailure = vi.fn();
+    store.onLogFailure!(onFailure);
+    fs.copyFileSync(at('s0', 'commits.dat'), at('copy'));
+    await commit('j5');
+    lose(at('s0', 'commits.dat'), at('copy'));
+    if (state === 'busy') expect((await commit('k')).succeeded).toBe(true);
+    else await until(() => expect(fs.readFileSync(at('s0', 'data.mdb')).includes('j5')).toBe(true));
+    if (state === 'idle') await store.txn({ compares: [], changes: [{ delete: 'none' }] });
+    crashInto('crashed');
+    expect(await journalOf(openShard('crashed'))).toEqual([...ALL, 'j5']);
+    // The log is used again.
+    for (const key of ['j6', 'j7']) await commit(key);
+    expect(fs.readFileSync(at('s0', 'commits.dat')).includes('j7j7')).toBe(true);
+    crashInto('later');
+    expect(await journalOf(openShard('later'))).toEqual([...ALL, 'j5', 'j6', 'j7']);
+    expect(onFailure.mock.calls.join()).toBe(`Error: ${at('s0', 'commits.dat')} was ${how}`);
+  },
+);
+
+it.each(['write', 'writeSync'] as const)(
+  'after an I/O error in %s, commits go through LMDB at once, and the log is tried again later',
+  async (call) => {
+    const onFailure = vi.fn();
+    const error = Object.assign(new Error('EIO'), { code: 'EIO', errno: -constants.errno.EIO });
+    // A new log is filled synchronously.
+    if (call === 'writeSync') {
+      await store.close();
+      fs.rmSync(at('s0', 'commits.dat'));
+      store = openShard('s0');
+    }
+    store.onLogFailure!(onFailure);
+    mock(call, (...args) => {
+      if (call === 'writeSync') throw error;
+      args.at(-1)(error);
+    });
+    for (const key of ['j5', 'j6', 'j7']) expect((await commit(key)).succeeded).toBe(true);
+    restoreMocks();
+    expect(onFailure).toHaveBeenCalledExactlyOnceWith(error);
+    crashInto('crashed');
+    expect(await journalOf(openShard('crashed'))).toEqual([...ALL, 'j5', 'j6', 'j7']);
+    await store.txn({ compares: [], changes: [{ delete: 'none' }] });
+    const now = performance.now.bind(performance);
+    vi.spyOn(performance, 'now').mockImplementation(() => now() + 60_000);
+    for (const key of ['j8', 'j9', 'jx']) await commit(key);
+    expect(fs.readFileSync(at('s0', 'commits.dat')).includes('jxjx')).toBe(true);
+  },
+);
+
+it('no write is confirmed once the data file has been replaced', async () => {
+  fs.copyFileSync(at('s0', 'data.mdb'), at('copy'));
+  fs.renameSync(at('copy'), at('s0', 'data.mdb'));
+  expect(await failureOf(commit('j5'))).toMatchObject({ outcome: 'unknown' });
+  const write = store.txn({ compares: [], changes: [{ delete: 'j1' }] });
+  expect(await failureOf(write)).toMatchObject({
+    outcome: 'rejected',
+    message: expect.stringContaining('was deleted or replaced'),
+  });
+});
+
+it('after a write that found no space, the outcome is unknown, and the next write goes through LMDB', async () => {
   const error = Object.assign(new Error('ENOSPC'), { code: 'ENOSPC', errno: -constants.errno.ENOSPC });
   const write = mock('write', (...args) => args.at(-1)(error));
   expect(await failureOf(commit('j5'))).toMatchObject({ outcome: 'unknown', noSpace: true });
@@ -232,7 +303,7 @@ it('on a full disk the commits stay readable, and a close reports that it leaves
   // With little space, commits go straight to LMDB.
   free = LIMITS.diskReserveBytes;
   for (const key of ['j5', 'j6']) await commit(key);
-  expect(fs.readFileSync(at('s0', 'commits.log')).includes('j6j6')).toBe(false);
+  expect(fs.readFileSync(at('s0', 'commits.dat')).includes('j6j6')).toBe(false);
   expect(await journalOf(store)).toEqual([...ALL, 'j5', 'j6']);
 });
 
