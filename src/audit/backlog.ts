@@ -77,7 +77,7 @@ export class Backlog {
       return { ratio: 0, droppedBytes: 0, losers: [] };
     }
     const oldest = [...found.terms.values()].reduce((a, b) => (b.modRevision < a.modRevision ? b : a));
-    const readers = await this.findReaders(expected, found.revision, oldest.key);
+    const readers = await this.findReaders(expected, found.revision);
     const needed = readers.size === 0 ? 0 : Math.min(found.revision, ...readers.values());
     await this.deleteUpTo(needed, found);
     const gone = Math.max(needed, oldest.modRevision - 1);
@@ -105,11 +105,7 @@ export class Backlog {
   }
 
   /** Returns the position of each reader for which entries are kept, and deletes the records of abandoned logs. */
-  private async findReaders(
-    expected: readonly string[],
-    revision: number,
-    oldestKey: string,
-  ): Promise<Map<string, number>> {
+  private async findReaders(expected: readonly string[], revision: number): Promise<Map<string, number>> {
     const [records, history] = await Promise.all([readReaders(this.store), readHistory(this.store)]);
     if (history !== (this.history ?? history) || revision < this.revision) {
       this.probe = { revision: Infinity, at: -Infinity };
@@ -120,7 +116,7 @@ export class Backlog {
     this.revision = revision;
     const readers = new Map(expected.map((id) => [id, passedIn(history, records.get(id))]));
     const others = [...records].filter(([id]) => !readers.has(id));
-    const gone = await this.silence.findGone(others, oldestKey);
+    const gone = await this.silence.findGone(others);
     for (const [id, record] of others) {
       const passed = passedIn(history, record);
       // A retired reader that has let the backlog overflow would keep it at its limit.

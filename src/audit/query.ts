@@ -47,7 +47,7 @@ export class NoAuditLog extends Error {
 
 /** Runs queries against the audit log. */
 export interface AuditQueries {
-  /** When the log's oldest events were written, in ms since the epoch. Null if it is empty, undefined if unknown. */
+  /** When the log's oldest events were written, in ms since the epoch. Null if it is empty, undefined for a gateway's relay. */
   readonly oldestMs?: number | null | undefined;
   /** @throws AuditUnavailable, NoAuditLog */
   ask(query: Query): Promise<Found>;

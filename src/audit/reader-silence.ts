@@ -7,7 +7,6 @@ import type { Clock } from '../platform/clock.ts';
 import { LIMITS } from '../platform/limits.ts';
 import { ShardError, type ShardStore } from '../storage/store.ts';
 import { type ReaderRecord, replaceReader } from '../storage/trail/readers.ts';
-import { timeOf } from './chain.ts';
 import { saveIntervalMs } from './running-time.ts';
 
 /** A reader that runs writes its record within the shortest interval, so its silence is rarely stored. */
@@ -45,22 +44,16 @@ export class ReaderSilence {
   /**
    * Returns those of the readers that have been silent for `trailReaderMs`.
    *
-   * @param oldestKey of the oldest entry that the shard keeps
    * @throws ShardError
    */
-  async findGone(
-    records: readonly (readonly [id: string, ReaderRecord])[],
-    oldestKey: string,
-  ): Promise<Set<string>> {
+  async findGone(records: readonly (readonly [id: string, ReaderRecord])[]): Promise<Set<string>> {
     const now = this.clock.now();
     const watched = new Map<string, Watched>();
     const gone = new Set<string>();
     for (const [id, record] of records) {
       const known = this.watched.get(id);
       const isSame = known?.record.at === record.at && known.record.revision === record.revision;
-      const one = isSame
-        ? { ...known, record }
-        : { record, since: now, earlierMs: record.silentMs ?? (await this.inheritedMs(record, oldestKey)) };
+      const one = isSame ? { ...known, record } : { record, since: now, earlierMs: record.silentMs ?? 0 };
       watched.set(id, one);
       if (silenceOf(one, now) < LIMITS.trailReaderMs) continue;
       gone.add(id);
@@ -91,18 +84,6 @@ export class ReaderSilence {
   /** Stops watching the records, because the shard keeps no entries or another process trims it. */
   clear(): void {
     this.watched = new Map();
-  }
-
-  /**
-   * The silence before the upgrade, for a record of an older version. Versions up to 0.9.0 ignored a record once it was
-   * a day old, but could leave it in the shard. It shows in a record that is a day older than every entry. A reader
-   * that runs with a wrong clock looks the same, so the record is still watched for long enough to see it change.
-   */
-  private async inheritedMs({ at }: ReaderRecord, oldestKey: string): Promise<number> {
-    if (this.clock.wallMs() - at < LIMITS.trailReaderMs) return 0;
-    const oldest = await this.store.get(oldestKey);
-    const isAbandoned = ((oldest && timeOf(oldest.value)) ?? at) - at >= LIMITS.trailReaderMs;
-    return isAbandoned ? LIMITS.trailReaderMs - LIMITS.trailMeasureAfterMs : 0;
   }
 }
 

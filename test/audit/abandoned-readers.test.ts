@@ -1,7 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Backlog } from '../../src/audit/backlog.ts';
-import { TRAIL_VERSION } from '../../src/lock/journal/trail.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
 import { trailKey, trailReaderKey } from '../../src/storage/slots/records.ts';
 import { KAFKA_READER } from '../../src/storage/trail/readers.ts';
@@ -48,7 +47,7 @@ it('deletes the position of a log that has been gone for a day, through restarts
 
 describe('the silence of a reader', () => {
   /** A shard with one entry, and the record of a reader that has not passed it. */
-  function setUp(record: { ageMs: number; silentMs?: number }, entryAgeMs = 0) {
+  function setUp(record: { ageMs: number; silentMs?: number }) {
     const cluster = new TrailCluster(1);
     const [shard] = cluster.shards;
     const write = (revision: number): void => {
@@ -60,9 +59,7 @@ describe('the silence of a reader', () => {
       );
     };
     write(0);
-    const entry = Buffer.alloc(9, TRAIL_VERSION);
-    entry.writeBigUInt64LE(BigInt(Math.floor(cluster.clock.wallMs() - entryAgeMs)), 1);
-    cluster.put(shard, trailKey('a', 1), entry);
+    cluster.put(shard, trailKey('a', 1), Uint8Array.of(1));
     cluster.put(shard, trailReaderKey('own'), JSON.stringify({ revision: 1e9, at: 0 }));
     const start = (): Backlog => {
       const { clock, connections } = cluster.start(() => {});
@@ -108,24 +105,13 @@ describe('the silence of a reader', () => {
     expect(isKept()).toBe(false);
   });
 
-  it.each([
-    ['an older version had given up', { ageMs: 72 * HOUR_MS }, 0, false],
-    ['has entries from its time', { ageMs: 72 * HOUR_MS }, 71 * HOUR_MS, true],
-    ['this version wrote before a long stop', { ageMs: 72 * HOUR_MS, silentMs: 0 }, 0, true],
-  ])('of a record that is three days old and %s', async (_, record, entryAgeMs, stays) => {
-    const { start, run, isKept } = setUp(record, entryAgeMs);
-    const backlog = start();
-    await run(20, backlog);
-    expect([isKept(), Math.floor(backlog.silence.overdueMs / HOUR_MS)]).toEqual([stays, stays ? 48 : 0]);
-  });
-
-  it('never ends the wait for a running reader of an older version whose clock is behind', async () => {
-    const { write, start, run, isKept } = setUp({ ageMs: 72 * HOUR_MS });
-    const backlog = start();
-    for (let i = 0; i < 6; i++) {
-      write(i % 2);
-      await run(8, backlog);
-    }
-    expect(isKept()).toBe(true);
-  });
+  it.each([{ silentMs: 0 }, {}])(
+    'begins with the first watch of an old record, which is overdue: %o',
+    async (record) => {
+      const { start, run, isKept } = setUp({ ageMs: 72 * HOUR_MS, ...record });
+      const backlog = start();
+      await run(20, backlog);
+      expect([isKept(), Math.floor(backlog.silence.overdueMs / HOUR_MS)]).toEqual([true, 48]);
+    },
+  );
 });

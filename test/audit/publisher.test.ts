@@ -4,13 +4,7 @@ import { TopicUnavailable } from '../../src/audit/kafka/event-batch.ts';
 import { hashOfEvent } from '../../src/audit/event.ts';
 import { readSignedHeads } from '../../src/audit/signed-heads.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
-import {
-  PUBLISHING_KEY,
-  RESTORES_KEY,
-  SUMMARY_KEY,
-  termKey,
-  TRAIL_PREFIX,
-} from '../../src/storage/slots/records.ts';
+import { PUBLISHING_KEY, RESTORES_KEY, SUMMARY_KEY, TRAIL_PREFIX } from '../../src/storage/slots/records.ts';
 import type { ModelStore } from '../sim/world/model-store.ts';
 import { bySlot, TrailCluster } from './trail-cluster.ts';
 import { runWithFaults, SLOTS } from './trail-faults.ts';
@@ -283,16 +277,5 @@ describe('while the shard with the summary is down', () => {
     home.down = false;
     await expectAllPublished(cluster);
     expect(cluster.sent).toHaveLength(cluster.expected.length);
-  });
-
-  it('the others keep their entries for an older version that is alive', async () => {
-    const cluster = await startAligned(2);
-    const [home, other] = cluster.shards;
-    cluster.put(other, termKey('old'), '{"state":"s","seq":"0"}');
-    home.down = true;
-    await load(cluster, other, 1);
-    await cluster.pass(2 * LIMITS.summaryStallMs);
-    expect(cluster.received).toEqual(bySlot(cluster.expected));
-    expect(cluster.entriesIn(other)).toHaveLength(4);
   });
 });

@@ -149,7 +149,7 @@ export class TrailCluster {
   }
 
   /** @param run starts the version that the process has */
-  start(run: (process: TrailProcess) => void = (process) => this.runCurrent(process)): TrailProcess {
+  start(run: (process: TrailProcess) => void = (process) => this.runPublisher(process)): TrailProcess {
     const id = `${this.random.hex(2)}-${++this.started}`;
     const domain = new Domain(id);
     const clock = this.clock.for(domain);
@@ -238,10 +238,11 @@ export class TrailCluster {
     };
   }
 
-  private runCurrent(process: TrailProcess): void {
+  /** @param version the classes of another version, if the process is to run that */
+  runPublisher(process: TrailProcess, version = { Trimmer, Publisher }): void {
     const { id, clock, stageOf } = process;
-    const trimmer = new Trimmer([KAFKA_READER], clock, stageOf('backlog'), () => {});
-    const publisher = new Publisher({
+    const trimmer = new version.Trimmer([KAFKA_READER], clock, stageOf('backlog'), () => {});
+    const publisher = new version.Publisher({
       identity: IDENTITY,
       process: id,
       clock,

@@ -8,30 +8,26 @@ export const SLOTS = Array.from({ length: 24 }, (_, i) => 32 * i);
 const STEPS = 30;
 const FAULTS = { ...CALM, reject: 0.01, loseRequest: 0.01, loseReply: 0.02, late: 0.01, lateMsMax: 8_000 };
 
-/** An older version, which runs in some of the processes. */
-export interface OlderVersion {
-  run(process: TrailProcess, cluster: TrailCluster): void;
-  /** Before 0.4.0, some moves caused false gaps. */
-  readonly followsMoves: boolean;
-}
+/** Runs the publisher of the previous release in a process. */
+type RunRelease = (process: TrailProcess, cluster: TrailCluster) => void;
 
-export async function runWithFaults(seed: number, older?: OlderVersion): Promise<void> {
-  const hasMoves = older?.followsMoves ?? true;
+/** @param release runs in some of the processes */
+export async function runWithFaults(seed: number, release?: RunRelease): Promise<void> {
   const cluster = new TrailCluster(seed, ['s0', 's1', 's2']);
   const { random, scheduler, shards } = cluster;
   const homes = new Map(SLOTS.map((slot) => [slot, random.pick(shards)]));
   const place = (process: TrailProcess): unknown =>
     (process.owns = shards.filter(() => random.chance(0.4)).map(({ name }) => name));
   const start = (): unknown =>
-    place(cluster.start(older && random.chance(0.4) ? (process) => older.run(process, cluster) : undefined));
+    place(cluster.start(release && random.chance(0.4) ? (process) => release(process, cluster) : undefined));
   const write = (): void => {
     const shard = random.pick(shards);
     const slots = SLOTS.filter((slot) => homes.get(slot) === shard && random.chance(0.3));
     const term = random.pick(['a', 'b']);
     if (slots.length === 0) return;
-    if (older === undefined && random.chance(0.1)) cluster.skipRecord(random.pick(slots));
+    if (random.chance(0.1)) cluster.skipRecord(random.pick(slots));
     cluster.commit(shard, slots, { term });
-    if (hasMoves && random.chance(0.2)) homes.set(random.pick(slots), random.pick(shards));
+    if (random.chance(0.2)) homes.set(random.pick(slots), random.pick(shards));
   };
   const forAWhile = (begin: () => void, end: () => void): void => {
     begin();
@@ -62,11 +58,9 @@ export async function runWithFaults(seed: number, older?: OlderVersion): Promise
         () => (process.isCutOffFromKafka = false),
       ),
     place,
-    () => hasMoves && cluster.setShards(shards, [random.pick(shards).name]),
+    () => cluster.setShards(shards, [random.pick(shards).name]),
+    () => cluster.clock.jumpWall(random.pick([-40, -0.01, 0.01, 40]) * 86_400_000),
   ];
-  // An older version would give up the readers that seem to have been gone for a day.
-  if (older === undefined)
-    faults.push(() => cluster.clock.jumpWall(random.pick([-40, -0.01, 0.01, 40]) * 86_400_000));
   cluster.setFaults(FAULTS);
   for (let i = 0; i < 3; i++) start();
   for (let step = 0; step < STEPS; step++) {
@@ -81,15 +75,13 @@ export async function runWithFaults(seed: number, older?: OlderVersion): Promise
     }
     random.pick(faults)(random.pick(cluster.processes));
   }
-  await expectRecovery(cluster, older);
+  await expectRecovery(cluster);
 }
 
-async function expectRecovery(cluster: TrailCluster, older: OlderVersion | undefined): Promise<void> {
+async function expectRecovery(cluster: TrailCluster): Promise<void> {
   cluster.setFaults(CALM);
   await cluster.pass(45_000);
   expect(cluster.received).toEqual(bySlot(cluster.expected));
-  // An older version leaves entries behind that it has read before a restart.
-  if (older !== undefined) cluster.start();
   await cluster.pass(5_000);
   expect(cluster.shards.flatMap((shard) => cluster.entriesIn(shard))).toEqual([]);
 }

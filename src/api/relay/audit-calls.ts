@@ -15,7 +15,7 @@ export type AuditCall =
   | { readonly kind: 'query'; readonly query: Query }
   | { readonly kind: 'rejected'; readonly rejections: Parameters<AuditTrail['rejected']> };
 
-/** Only `oldestMs` changes while a process runs. Version 0.5.0 doesn't report it. */
+/** Only `oldestMs` changes while a process runs. */
 export interface Abilities extends Pick<AuditQueries, 'oldestMs'> {
   readonly hasTrail?: boolean;
   readonly hasLog?: boolean;

@@ -23,8 +23,7 @@ export interface Owners {
 }
 
 const NO_LOG =
-  'No owner offers this gateway an audit log. Start the owners with --audit, or this gateway if their version ' +
-  'has no gateways, as described in docs/operating/audit.md.';
+  'No owner offers this gateway an audit log. Start the owners with --audit, as described in docs/operating/audit.md.';
 const LOG_GONE =
   'the audit log that this cursor belongs to is not available: retry, or begin without a cursor';
 
@@ -52,10 +51,10 @@ export class RelayedTrail implements AuditTrail, AuditQueries {
   async ask(query: Query): Promise<Found> {
     const id = query.cursor?.log;
     const sources = await this.sources();
-    const chosen = id === undefined ? mayBeOldest(sources) : sources.filter((source) => idOf(source) === id);
-    if (chosen.length === 0) throw id === undefined ? new NoAuditLog(NO_LOG) : new AuditUnavailable(LOG_GONE);
-    const pages = await Promise.all(chosen.map((source) => pageOf(source, query)));
-    return pages.reduce((best, page) => (lengthOf(page) > lengthOf(best) ? page : best));
+    const chosen = id === undefined ? oldestOf(sources) : sources.find((source) => idOf(source) === id);
+    if (chosen === undefined)
+      throw id === undefined ? new NoAuditLog(NO_LOG) : new AuditUnavailable(LOG_GONE);
+    return pageOf(chosen, query);
   }
 
   rejected(...rejections: Parameters<AuditTrail['rejected']>): void {
@@ -99,7 +98,7 @@ export class RelayedTrail implements AuditTrail, AuditQueries {
   /** Falls back on the last report, so that an unreachable owner fails only the queries that need its log. */
   private async refreshAbilities(owner: TermInfo): Promise<Abilities> {
     const known = this.abilities.get(owner.process);
-    if (known !== undefined && known.oldestMs === undefined) return known;
+    if (known?.hasLog === false) return known;
     try {
       const current = await this.owners.call(owner, { kind: 'abilities' });
       this.abilities.set(owner.process, current);
@@ -118,22 +117,15 @@ export class RelayedTrail implements AuditTrail, AuditQueries {
   }
 }
 
-/** Returns all logs whose age is unknown, and the oldest of the others. */
-function mayBeOldest(sources: readonly Source[]): Source[] {
+function oldestOf(sources: readonly Source[]): Source | undefined {
   const beginOf = ({ queries }: Source): number => queries.oldestMs ?? Number.MAX_VALUE;
-  const undated = sources.filter(({ queries }) => queries.oldestMs === undefined);
-  const dated = sources.filter((source) => !undated.includes(source)).sort((a, b) => beginOf(a) - beginOf(b));
-  return [...undated, ...dated.slice(0, 1)];
+  return sources.toSorted((a, b) => beginOf(a) - beginOf(b)).at(0);
 }
 
 /** A cursor is valid only in the log that it came from, so it gets that log's id. */
 async function pageOf(source: Source, query: Query): Promise<Found> {
   const { events, next } = await source.queries.ask(query);
   return { events, next: next && { ...next, log: idOf(source) } };
-}
-
-function lengthOf({ events, next }: Found): number {
-  return next === undefined ? events.length : Infinity;
 }
 
 function idOf({ address }: Source): number {

@@ -13,7 +13,7 @@ import {
 } from '../../storage/store.ts';
 import { type Head, SLOT_COUNT_MAX } from '../heads.ts';
 
-/** `hash` is '' if the slot has no event yet. Older versions ignore `revision`. */
+/** `hash` is '' if the slot has no event yet. */
 type StoredHead = [
   slot: number,
   number: number,
@@ -84,17 +84,11 @@ export class StoredHeads {
   /** By key: the mod revision at which its stored heads were merged into `heads`. */
   private readonly revisions = new Map<string, number>();
   private readonly unrecorded = new Set<number>();
-  private readonly unfinished = new Set<number>();
   private refreshedTo = 0;
 
   constructor(store: ShardStore, prefix: string) {
     this.store = store;
     this.prefix = prefix;
-  }
-
-  /** Whether a head that is not recorded yet is in the middle of an effect. */
-  get hasUnfinished(): boolean {
-    return this.unfinished.size > 0;
   }
 
   /** Merges the heads that were stored since the last call. @throws ShardError */
@@ -108,12 +102,8 @@ export class StoredHeads {
 
   /** Takes heads whose events are in Kafka. */
   advance(heads: Iterable<readonly [number, Head]>): void {
-    for (const [slot, head] of heads) {
-      if (!keepIfLater(this.heads, slot, head)) continue;
-      this.unrecorded.add(keyOf(slot));
-      if (head.unfinished) this.unfinished.add(slot);
-      else this.unfinished.delete(slot);
-    }
+    for (const [slot, head] of heads)
+      if (keepIfLater(this.heads, slot, head)) this.unrecorded.add(keyOf(slot));
   }
 
   /** For when the shard may have been restored, and has lost heads that were recorded. */
@@ -138,7 +128,6 @@ export class StoredHeads {
       }
       for (const key of keys) this.unrecorded.delete(key);
     }
-    this.unfinished.clear();
     return groups.length > 0;
   }
 

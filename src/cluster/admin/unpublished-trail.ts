@@ -6,7 +6,7 @@ import { TermFinder } from '../../storage/term-finder.ts';
 import { passEntries } from '../../storage/trail/entries.ts';
 import { hasPublishers } from '../../storage/trail/publishers.ts';
 import { KAFKA_READER, passedIn, readHistory, readReaders } from '../../storage/trail/readers.ts';
-import { isHeldByOlder, readSummary } from '../../storage/trail/summary.ts';
+import { readSummary } from '../../storage/trail/summary.ts';
 
 /**
  * Returns why the shard is still needed, or undefined if it is not.
@@ -29,10 +29,7 @@ export async function whyPublishersNeed(
   if (!isRecent && !(await Promise.all(stores.map(hasPublishers))).includes(true)) return undefined;
   if (await hasEntriesAfter(removed, passedIn(await readHistory(removed), records[0])))
     return `shard ${removed.name} has audit events that are not in Kafka yet: try again when they are published`;
-  const record = (await readSummary(removed)).record?.value;
-  // A running publisher from before 0.4.0 moves its record only after the removal.
-  if (record === undefined || (isHeldByOlder(record) && record.sharing?.leader !== record.process))
-    return undefined;
+  if ((await readSummary(removed)).record === undefined) return undefined;
   return `shard ${removed.name} has the progress of publishing the audit trail to Kafka: give it weight 0 and apply that, while a process with --kafka runs`;
 }
 

@@ -12,11 +12,11 @@ export const KAFKA_READER = 'kafka';
 
 export interface Position {
   readonly revision: number;
-  /** Older versions don't record it. Their revisions are taken as they are. */
+  /** Absent in old records, whose revisions are taken as they are. */
   readonly history?: string | undefined;
 }
 
-/** A reader's position in each shard, by name. The two halves are separate because older versions read the first. */
+/** A reader's position in each shard, by name. Old bookmarks have only the first half. */
 export interface Bookmark {
   readonly positions: Readonly<Record<string, number>>;
   readonly histories?: Readonly<Record<string, string>> | undefined;
@@ -26,8 +26,8 @@ export interface ReaderRecord extends Position {
   /** When the record was written, in ms since the epoch. */
   readonly at: number;
   /**
-   * For how long other processes have seen no write of the reader (audit/reader-silence.ts). Readers up to version
-   * 0.10.0 leave it out instead of writing 0.
+   * For how long other processes have seen no write of the reader (audit/reader-silence.ts). Absent in
+   * old records.
    */
   readonly silentMs?: number;
 }

@@ -57,11 +57,6 @@ test('queries go to the log that reaches back furthest at the time', async () =>
   expect(await events()).toEqual(['own']);
 });
 
-test('logs that report no age are compared by their results', async () => {
-  for (const oldestMs of [undefined, 1])
-    expect(await gatewayOf({ a: logSince(undefined), b: logSince(oldestMs, 'b') }).events()).toEqual(['b']);
-});
-
 test('an unreachable owner fails a query only if its log may be the oldest', async () => {
   const { events, unreachable } = gatewayOf({ a: logSince(2, 'a'), b: logSince(1, 'b') });
   unreachable.add('a');

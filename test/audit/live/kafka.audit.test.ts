@@ -23,7 +23,7 @@ import { temporaryFolder } from '../../../harness/servers/holdfast.ts';
 import { kafkaMissing } from '../../servers/missing/kafka.ts';
 import { TestKafka, WITH_ACLS } from '../../../harness/servers/kafka.ts';
 import { type ManagedProcess, Processes } from '../../../harness/servers/processes.ts';
-import { provideRelease, releasesToRunSince } from '../../../harness/servers/release.ts';
+import { LATEST_RELEASE, provideRelease } from '../../../harness/servers/release.ts';
 import { until } from '../../../harness/patience.ts';
 
 const PASSWORD = 'only for tests';
@@ -333,70 +333,70 @@ describe.skipIf(etcdMissing || kafkaMissing)('the audit trail in Kafka', () => {
     }
   });
 
-  it.for(releasesToRunSince('d6d2a892'))(
-    'is shared, and stays whole through an upgrade from %s, a failover, moves and a rollback',
-    async (commit, { onTestFinished }) => {
-      await processes.kill();
-      await reader?.close();
-      const [{ path: release }, ...etcds] = await Promise.all([
-        provideRelease(commit),
-        startTestEtcd(),
-        startTestEtcd(),
-      ]);
-      onTestFinished(async () => void (await Promise.all(etcds.map((one) => one.stop()))));
-      processes = await Processes.start({
-        count: 3,
-        etcd: etcds.map(({ endpoints }) => endpoints),
-        folder: join(folder.path, commit),
-        program: release,
-        args: ['--kafka', kafka.address, '--workers', '1', '--request-timeout-ms', '60000'],
-      });
-      const { places } = processes;
-      const [first, second, third] = places;
-      const { cluster } = (await (await fetch(`${first.url}/v1/shards?brief=true`)).json()) as {
-        cluster: string;
-      };
-      reader = new Reader(kafka.address);
-      await reader.read(cluster);
-      const tokens = new Map<string, number>();
-      const grant = (place: ManagedProcess): Promise<void> => grantMany(place, tokens);
-      const allArrived = (): Promise<unknown> => until(() => expect(reader.verify()).toEqual(tokens), WAIT);
-      const restartAll = async (program: string | undefined): Promise<void> => {
-        for (const place of places) {
-          await grant(place);
-          await place.stop();
-          place.program = program;
-          await place.start();
-          await processes.settled();
-        }
-      };
-      await restartAll(undefined);
-      await allArrived();
-      await expectShared(() => grant(first).then(allArrived));
+  it('is shared, and stays whole through an upgrade from the previous release, a failover, moves and a rollback', async ({
+    onTestFinished,
+  }) => {
+    await processes.kill();
+    await reader?.close();
+    const [{ path: release }, ...etcds] = await Promise.all([
+      provideRelease(LATEST_RELEASE),
+      startTestEtcd(),
+      startTestEtcd(),
+    ]);
+    onTestFinished(async () => void (await Promise.all(etcds.map((one) => one.stop()))));
+    processes = await Processes.start({
+      count: 3,
+      etcd: etcds.map(({ endpoints }) => endpoints),
+      folder: join(folder.path, 'upgrade'),
+      program: release,
+      env: { HOLDFAST_ALLOW_ROLLBACK: 'on' },
+      args: ['--kafka', kafka.address, '--workers', '1', '--request-timeout-ms', '60000'],
+    });
+    const { places } = processes;
+    const [first, second, third] = places;
+    const { cluster } = (await (await fetch(`${first.url}/v1/shards?brief=true`)).json()) as {
+      cluster: string;
+    };
+    reader = new Reader(kafka.address);
+    await reader.read(cluster);
+    const tokens = new Map<string, number>();
+    const grant = (place: ManagedProcess): Promise<void> => grantMany(place, tokens);
+    const allArrived = (): Promise<unknown> => until(() => expect(reader.verify()).toEqual(tokens), WAIT);
+    const restartAll = async (program: string | undefined): Promise<void> => {
+      for (const place of places) {
+        await grant(place);
+        await place.stop();
+        place.program = program;
+        await place.start();
+        await processes.settled();
+      }
+    };
+    await restartAll(undefined);
+    await allArrived();
+    await expectShared(() => grant(first).then(allArrived));
 
-      await grant(second);
-      await third.kill();
-      const shards = etcds.map(({ endpoints }, i) => ({
-        name: `s${i}`,
-        engine: 'etcd',
-        endpoints,
-        weight: i,
-      }));
-      await writeFile(join(folder.path, 'drained.yaml'), JSON.stringify({ shards }));
-      await third.start();
-      await processes.settled();
-      const apply = ['shards', 'apply', '--shards', 'drained.yaml', '--url', first.url, '--rate', '10000'];
-      const [applied] = await Promise.all([holdfast(apply, folder.path), grant(first)]);
-      expect(applied).toMatchObject({ code: 0 });
-      await grant(second);
-      await allArrived();
+    await grant(second);
+    await third.kill();
+    const shards = etcds.map(({ endpoints }, i) => ({
+      name: `s${i}`,
+      engine: 'etcd',
+      endpoints,
+      weight: i,
+    }));
+    await writeFile(join(folder.path, 'drained.yaml'), JSON.stringify({ shards }));
+    await third.start();
+    await processes.settled();
+    const apply = ['shards', 'apply', '--shards', 'drained.yaml', '--url', first.url, '--rate', '10000'];
+    const [applied] = await Promise.all([holdfast(apply, folder.path), grant(first)]);
+    expect(applied).toMatchObject({ code: 0 });
+    await grant(second);
+    await allArrived();
 
-      await restartAll(release);
-      await grant(first);
-      await allArrived();
-      await expectSigned(cluster);
-    },
-  );
+    await restartAll(release);
+    await grant(first);
+    await allArrived();
+    await expectSigned(cluster);
+  });
 
   /** At least one process per shard publishes a fair part of the 300 events that `grant` causes. */
   async function expectShared(grant: () => Promise<unknown>): Promise<void> {

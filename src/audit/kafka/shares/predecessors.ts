@@ -129,7 +129,7 @@ export class Predecessors {
       .map(({ slot }) => ({ slot, head: heads.get(slot), proof: { revision, number: lowest.get(slot)! } }));
   }
 
-  /** The summary has the heads of removed shards and of older versions. */
+  /** The summary has the heads of removed shards and those that versions up to 0.4.0 stored. */
   private readHeads(origins: readonly Origin[]): Promise<HeadsBySlot>[] {
     const stores = [this.store, ...origins.map(({ store }) => store)];
     const summarized = this.summarizer.readProgress().then(({ heads }) => heads);

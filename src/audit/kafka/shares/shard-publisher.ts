@@ -65,7 +65,7 @@ export class ShardPublisher {
     this.poller = new Poller(clock);
     this.heartbeats = new Heartbeats(clock);
     this.leader = new Leader(process);
-    this.trimPosition = new TrimPosition(store, clock);
+    this.trimPosition = new TrimPosition(store.name, clock);
     this.running = this.poller.run(async () => {
       if (this.weight > 0 || clock.now() >= this.watchAt) await this.attempt(() => this.poll());
     });
@@ -135,8 +135,7 @@ export class ShardPublisher {
   }
 
   private isCandidate({ record, reports }: Publishers): boolean {
-    const { process, access, summarizer } = this.context;
-    if (summarizer.isOlderPublishing) return false;
+    const { process, access } = this.context;
     if (this.weight > 0 || record === undefined) return true;
     const { leader, members, isStuck } = record.value;
     const isAbandoned = (leader === '' && reports.size === 0) || this.heartbeats.isDead(RECORD, this.store);
@@ -168,7 +167,7 @@ export class ShardPublisher {
     const { store } = this;
     const { trimmer, summarizer } = this.context;
     const { next, dead } = this.nextRecord(view);
-    trimmer.setPublished(store, await this.trimPosition.next(next.position, summarizer.record));
+    trimmer.setPublished(store, this.trimPosition.next(next.position, summarizer.record));
     if (dead.length === 0 && !this.heartbeats.mustWrite(RECORD, store, view.record?.value, next)) return view;
     const deleted = dead.slice(0, LIMITS.txnOpsMax - 1);
     const record = await replaceStored(store, PUBLISHING_KEY, view.record, next, deleted.map(deleteReport));

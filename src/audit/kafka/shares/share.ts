@@ -70,7 +70,6 @@ export class Share {
   private readonly spare: EventBatch[] = [];
   private takenAt: number;
   private searchAt = -Infinity;
-  private unfinishedSince: number | undefined;
   private isEnding = false;
   private isClosed = false;
 
@@ -93,7 +92,7 @@ export class Share {
   static async start(context: ShareContext, options: ShareOptions): Promise<Share> {
     const { store, slots, sentHeads } = options;
     const history = await readHistory(store);
-    // The summary is ahead of the shard after an older version has published, and after a restore.
+    // The summary is ahead of the shard after a restore, and in data of versions up to 0.4.0.
     const summary = await context.summarizer.readProgressUnlessDown();
     const summarized = passedIn(history, summary && positionIn(summary, store.name));
     const position = { revision: Math.max(summarized, passedIn(history, options.position)), history };
@@ -220,7 +219,6 @@ export class Share {
   /** A failure holds up nothing, because the next attempt records heads that cover the same events. */
   private async record(progress: Progress): Promise<void> {
     const { stored, parked } = this;
-    const { clock } = this.context;
     const { revision, history } = positionIn(progress, this.options.store.name);
     stored.advance(progress.heads);
     if (history !== this.delivered.history) {
@@ -230,16 +228,11 @@ export class Share {
     }
     this.delivered = { revision, history };
     const covered = { revision: Math.min(revision, parked.holdsAt), history };
-    // An older version that starts before an unfinished head would repeat its records as new events. The effect
-    // ends within a few commits, unless its writer has died.
-    this.unfinishedSince = stored.hasUnfinished ? (this.unfinishedSince ?? clock.now()) : undefined;
-    if (clock.now() - (this.unfinishedSince ?? -Infinity) < LIMITS.publisherMs) return;
     await this.stage.attempt(
       'record',
       'the progress of publishing the audit trail cannot be recorded',
       async () => {
         await stored.record();
-        this.unfinishedSince = undefined;
         this.recorded = covered;
       },
     );

@@ -84,7 +84,7 @@ export class Collector {
         const source = this.sourceOf(store, published);
         await Promise.all([source.stored.refresh(), this.readMoves(store, source)]);
         this.summary.advance(source.stored.heads);
-        // A lower position that doesn't change is left over from before an older version published.
+        // A lower position that doesn't change is an outdated record. The summary must not go back to it.
         const isLeftOver =
           published.history === undefined ||
           (published.revision === source.published.revision &&

@@ -1,5 +1,5 @@
 /**
- * Finds and moves the summary's home. It begins in the first shard by name, where older versions create it too.
+ * Finds and moves the summary's home. It begins in the first shard by name.
  * A move copies first and deletes last, so an interrupted move leaves two homes, and never none.
  */
 import { LIMITS } from '../../../platform/limits.ts';

@@ -1,9 +1,6 @@
 /**
  * Every process follows the summary's record, and one of them holds it: that process collects the summary
  * (collector.ts) and signs it (signer.ts). Events are published even while the summary's home is down.
- *
- * Older versions take the holder for a process that publishes alone, and stand by. While one of them holds the
- * record, this version stands by. Either version continues from the summary that the other has left.
  */
 import { type Clock, within } from '../../../platform/clock.ts';
 import { LIMITS } from '../../../platform/limits.ts';
@@ -11,13 +8,7 @@ import { SUMMARY_HEADS_PREFIX, SUMMARY_KEY } from '../../../storage/slots/record
 import type { ShardStore } from '../../../storage/store.ts';
 import { replaceStored } from '../../../storage/trail/publishers.ts';
 import type { Bookmark } from '../../../storage/trail/readers.ts';
-import {
-  DELETE_OLDER_REPORTS,
-  isHeldByOlder,
-  readSummary,
-  type Summary,
-  type SummaryRecord,
-} from '../../../storage/trail/summary.ts';
+import { readSummary, type Summary, type SummaryRecord } from '../../../storage/trail/summary.ts';
 import type { ChainIdentity } from '../../chain.ts';
 import type { Progress } from '../../follower.ts';
 import type { Stage } from '../../stage.ts';
@@ -54,7 +45,6 @@ export class Summarizer {
   private view: Summary | undefined;
   private home: ShardStore | undefined;
   private isDown = false;
-  private olderSeenAt = -Infinity;
   /** Defined while this process holds the record. */
   private collector: Collector | undefined;
   private collectAt = -Infinity;
@@ -71,13 +61,6 @@ export class Summarizer {
 
   get record(): SummaryRecord | undefined {
     return this.view?.record?.value;
-  }
-
-  /** The processes of an older version need a moment to notice that it has lost the record. */
-  get isOlderPublishing(): boolean {
-    return (
-      isHeldByOlder(this.record) || this.context.clock.now() - this.olderSeenAt < 3 * LIMITS.publisherPollMs
-    );
   }
 
   setStores(stores: readonly ShardStore[], lasting: readonly ShardStore[]): void {
@@ -121,11 +104,9 @@ export class Summarizer {
   }
 
   private async poll(): Promise<void> {
-    const { clock, stage } = this.context;
     const view = await this.read();
     if (this.mayHold(view)) return this.hold(view);
-    if (isHeldByOlder(this.record)) this.olderSeenAt = clock.now();
-    stage.reset();
+    this.context.stage.reset();
   }
 
   private async locate(): Promise<Summary> {
@@ -160,7 +141,7 @@ export class Summarizer {
   }
 
   private canHelp(): boolean {
-    return this.record?.isStuck === true && !isHeldByOlder(this.record) && this.context.access.canDeliver;
+    return this.record?.isStuck === true && this.context.access.canDeliver;
   }
 
   private mayHold({ home, record }: Summary): boolean {
@@ -178,13 +159,7 @@ export class Summarizer {
     const isStuck = home.engine.isShared && !access.canDeliver;
     const next: SummaryRecord = { process, summarizer: process, isStuck, ...collector.bookmark };
     if (this.heartbeats.mustWrite(RECORD, home, record?.value, next)) {
-      const written = await replaceStored(
-        home,
-        SUMMARY_KEY,
-        record,
-        next,
-        isNew ? [DELETE_OLDER_REPORTS] : [],
-      );
+      const written = await replaceStored(home, SUMMARY_KEY, record, next);
       if (written === undefined) return void (await this.read());
       this.observe({ home, record: written });
     }
@@ -223,7 +198,7 @@ export class Summarizer {
     const { process, clock, stage } = this.context;
     const { home, record } = await this.read();
     this.dropCollector();
-    if (record === undefined || isHeldByOlder(record.value)) return undefined;
+    if (record === undefined) return undefined;
     const collector = new Collector(home, record.value, stage);
     const hasChanged = await collector.collect(this.stores);
     const isHolder = record.value.process === process || record.value.process === '';
