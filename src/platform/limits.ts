@@ -136,8 +136,6 @@ export const LIMITS = {
   unreadForwardsMin: 32,
   /** More may be on their way for each further millisecond of a link's round trip. */
   forwardsPerMs: 256,
-  /** Open forwards on a link to or from a version without backlog reports. */
-  olderPeerOpsMax: 32_768,
   /** The requests that may wait in a process: as many as in a worker, which is 4 s at 66,667 ops/s. */
   queuedOpsMax: 262_144,
   queuedBytesMax: 64 * MiB,

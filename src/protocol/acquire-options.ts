@@ -117,7 +117,7 @@ export function findOptionConflict(op: Op): { name: OptionName; detail: string }
   return { name, detail: `only a semaphore can have ${name}` };
 }
 
-/** Call after validation. `permits: 1` is the default, and must work beside versions without the option. */
+/** Call after validation. `permits: 1` is the default. */
 export function dropDefaultPermits(op: Op): void {
   if (op.permits === 1) op.permits = 0;
 }

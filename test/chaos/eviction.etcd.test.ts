@@ -1,5 +1,5 @@
 /**
- * Evictions between real processes with the default failure timeout, also of the released versions.
+ * Evictions between real processes with the default failure timeout, also of the previous release.
  * The log shows that an eviction ended
  * the terms, so no test measures time. fencing.etcd.test.ts has the faults that only a lease can end.
  */
@@ -13,7 +13,7 @@ import { etcdMissing } from '../servers/missing/etcd.ts';
 import { releaseMissing } from '../servers/missing/release.ts';
 import { Owners } from '../../harness/servers/owners.ts';
 import { type ManagedProcess, Processes } from '../../harness/servers/processes.ts';
-import { provideRelease, RELEASES_TO_RUN } from '../../harness/servers/release.ts';
+import { LATEST_RELEASE, provideRelease } from '../../harness/servers/release.ts';
 import { checkClaims } from '../../harness/chaos/checker.ts';
 import { Contenders } from '../../harness/chaos/contenders.ts';
 import { HeldLocks } from '../../harness/chaos/held-locks.ts';
@@ -52,7 +52,7 @@ async function detachFromLeases(etcd: EtcdCluster): Promise<void> {
 
 const peers = [
   { version: 'the current version', release: undefined },
-  ...(releaseMissing ? [] : RELEASES_TO_RUN.map((release) => ({ version: `release ${release}`, release }))),
+  ...(releaseMissing ? [] : [{ version: 'the previous release', release: LATEST_RELEASE }]),
 ];
 
 describe.skipIf(etcdMissing).each(peers)('a process beside one of $version', ({ release }) => {
@@ -114,7 +114,7 @@ describe.skipIf(etcdMissing).each(peers)('a process beside one of $version', ({ 
     const outputs = `${evictor.server.output}\n${victim.server.output}`;
     expect([evictions(evictor, victim), evictions(victim, evictor)], outputs).toEqual([['silent'], []]);
     expect(victim.server.output).not.toMatch(/ERROR|"level":"?(50|error)/);
-    if (release === undefined) expect(victim.server.output).toMatch(/this process was evicted.*"silent"/);
+    expect(victim.server.output).toMatch(/this process was evicted.*"silent"/);
     const metrics = await (await fetch(`${evictor.url}/metrics`)).text();
     expect(metrics).toContain('holdfast_evictions_total{shard="s0",cause="silent"} 1\n');
   });

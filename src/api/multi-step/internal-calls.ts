@@ -48,7 +48,7 @@ export interface Slots {
   /** The lowest and the highest slot of this slot's place. */
   placeAround(slot: number): { readonly first: number; readonly last: number };
   /** The terms that own the slots, as far as this process knows. */
-  readonly map: Pick<OwnerMap, 'slotsWithOwnerOf' | 'allKnowWideSessions'> & {
+  readonly map: Pick<OwnerMap, 'slotsWithOwnerOf'> & {
     at(slot: number): { readonly id: string } | undefined;
   };
 }

@@ -283,9 +283,6 @@ export class WaitsAndWatches implements Connection, Waits {
     this.remove(request);
     const isCancelled = view.getUint8(at + RESPONSE_CODE_AT) === CODES.cancelled.wire;
     if (isCancelled && request.state === 'draining') responder?.rejected('draining');
-    // An older owner withdraws a silent waiter. Every released client retries after this code.
-    else if (isCancelled && request.isSilent)
-      responder?.rejected(this.context.connections.overloaded('silent_waiter'));
     else responder?.final(source, at, end);
   }
 

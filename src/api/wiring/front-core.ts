@@ -211,7 +211,6 @@ export class FrontCore {
       requestTimeoutMs,
       identity: transport.identity,
       randomBytes: transport.randomBytes,
-      overload: this.overload,
       backlog: this.backlogs,
       peers: this.inbound,
       ownReport: this.ownReport,

@@ -255,17 +255,10 @@ export class ShardOperator {
     { file, movesPerSecond, version, acceptAuditGap = false }: WantedShards,
     by: string,
   ): Promise<Pick<ShardsPlanned, 'notes'>> {
-    const { list, routing } = this.dependencies;
+    const { list } = this.dependencies;
     const before = await this.planAt(version);
     this.checkKept(file);
     this.checkRemoved(file.shards, await this.knownSlotShards(file));
-    const old = [...routing.map.living()].find(({ info }) => info.supportsMoves !== true);
-    if (old !== undefined) {
-      const { address, version: its } = old.info;
-      throw rejected(
-        `process ${address} has version ${its}, which can't move slots between shards: upgrade it first`,
-      );
-    }
     const removed = list.current.filter(({ name }) => !file.shards.some((shard) => shard.name === name));
     await this.withStores([...file.shards, ...removed], async (stores) => {
       const kept = stores.slice(0, file.shards.length);

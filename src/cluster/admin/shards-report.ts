@@ -81,8 +81,6 @@ export function obstacles(
   for (const term of routing.map.living()) {
     const { shard, info } = term;
     if (info.state === 'leaving') continue;
-    if (info.supportsMoves !== true)
-      found.add(`process ${info.address} has version ${info.version}, which can't move slots between shards`);
     const process = reached.get(info.process) ?? {
       address: info.address,
       region: info.region,

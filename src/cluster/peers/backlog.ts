@@ -10,7 +10,7 @@ export interface BacklogReport {
   readonly read: number;
   /** The links with at least the smallest window of open forwards, which share the owner's bounds. At least 1. */
   readonly senders: number;
-  /** The backlog of the fullest worker as a multiple of its bound, rounded down. At most 3, or 2 from 0.7.0. */
+  /** The backlog of the fullest worker as a multiple of its bound, rounded down. At most 3. */
   readonly fill: number;
   /** The `WorkState` of its workers. */
   readonly state: number;
@@ -21,6 +21,8 @@ export interface OwnBacklog {
   readonly ownFill: number;
   readonly ownState: number;
 }
+
+const NOTHING_READ: BacklogReport = { read: 0, senders: 1, fill: 0, state: WorkState.working };
 
 /** The window covers a round trip of this length. */
 const NEARBY_MS = 2;
@@ -51,7 +53,7 @@ export class BacklogReporter {
 
 /** What a sender knows about the backlog of its link's owner. */
 export class LinkBacklog {
-  /** Undefined if the owner is an older version. */
+  /** Undefined until the first has arrived on the current wire. */
   report: BacklogReport | undefined;
   /** Forwards that were added on the current wire. */
   sent = 0;
@@ -72,10 +74,9 @@ export class LinkBacklog {
   /** 1 means full. A link with less than its share of the owner's backlog is not held back by the other links. */
   get fill(): number {
     if (this.state === WorkState.down) return 0;
-    const { report, forwards } = this;
+    const { report = NOTHING_READ, forwards } = this;
     const open = forwards.count - forwards.attachedCount;
     const underWay = Math.max(0, this.distanceMs - NEARBY_MS) * LIMITS.forwardsPerMs;
-    if (report === undefined) return open / (LIMITS.olderPeerOpsMax + underWay);
     const unread = Math.min(open, (this.sent - report.read) >>> 0);
     const share = (open * report.senders) / LIMITS.backlogOpsMax;
     return Math.max(unread / (windowOf(report.senders) + underWay), Math.min(report.fill, share));

@@ -27,9 +27,8 @@
  *   owner rejects that forward as well.
  * - `wanted`: replaces the sender's previous list on this socket, which starts out empty. It is encoded
  *   like a group whose term has all bits set. Terms are 64 random bits, and never have this value.
- * - Reports are sent when they have changed. Older versions ignore the owner's, because no forward has its id.
- *   They would reject the sender's, so it sends one only after it has received one. The same holds for the
- *   backlog and `follows`.
+ * - Reports are sent when they have changed. The sender sends one only after it has received one.
+ * - `follows` is the sender's reply to the first backlog. Only 0.11.0 reads it, and sheds forwards without it.
  * - A slot is a u16 below the cluster's number of slots.
  */
 import { CODES } from '../../platform/errors.ts';
@@ -189,8 +188,6 @@ export class FrameReader {
   wanted: Uint16Array | undefined;
   /** The last report that any frame has carried. */
   report: Report | undefined;
-  /** Whether any frame has carried `follows`. */
-  followsBacklog = false;
   /** The term of the current forward. */
   term = '';
   private readonly slots: number;
@@ -253,7 +250,6 @@ export class FrameReader {
       return this.report === undefined ? -1 : bytes.length;
     }
     if (view.getUint32(FRAME_HEAD_BYTES + 4) === BACKLOG) {
-      this.followsBacklog = true;
       return first === bytes.length ? first : -1;
     }
     if (!this.isWanted(FRAME_HEAD_BYTES)) return FRAME_HEAD_BYTES;

@@ -63,12 +63,10 @@ export type Step =
 
 /** The reason for rejecting a link that is meant for another process. Openers compare it, so it can't change. */
 const ADDRESS_REUSED = 'another process uses this address now';
-/** `ADDRESS_REUSED` as version 0.1.0 words it. */
-const ADDRESS_REUSED_FIRST = 'it means another process than the one at this address';
 
 /** Whether a link was closed because another process of the same cluster has the peer's address. */
 export function isAddressReused(closeReason: string): boolean {
-  return closeReason.endsWith(ADDRESS_REUSED) || closeReason.endsWith(ADDRESS_REUSED_FIRST);
+  return closeReason.endsWith(ADDRESS_REUSED);
 }
 
 /**

@@ -30,8 +30,8 @@ export interface Report {
   readonly hasGateways: boolean;
   /** If so, the peers that no gateway reaches. */
   readonly withoutGateways: readonly string[];
-  /** Whether the sender knows the current owner of every slot. Version 0.5.0 doesn't say. */
-  readonly knowsOwners?: boolean | undefined;
+  /** Whether the sender knows the current owner of every slot. */
+  readonly knowsOwners: boolean;
 }
 
 export const HEALTHY: Report = {
@@ -56,7 +56,7 @@ const schema = z.object({
   promptShards: z.array(z.string()),
   hasGateways: z.boolean(),
   withoutGateways: z.array(z.string()),
-  knowsOwners: z.boolean().optional(),
+  knowsOwners: z.boolean(),
 });
 
 export function encodeReport(report: Report): string {

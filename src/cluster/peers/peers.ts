@@ -64,12 +64,7 @@ export class Peers implements Forwarder {
   }
 
   forward(term: TermInfo, op: Op): 'taken' | 'noLink' | 'full' {
-    const { addressLength } = op;
-    // An older version would reject a forward that carries an address.
-    if (term.acceptsAddresses !== true) op.addressLength = 0;
-    const taken = this.links.get(term.process)?.forward(term.id, op) ?? 'noLink';
-    op.addressLength = addressLength;
-    return taken;
+    return this.links.get(term.process)?.forward(term.id, op) ?? 'noLink';
   }
 
   abandon(process: string, slots: ReadonlySet<number>): void {

@@ -148,12 +148,6 @@ export class OwnerMap {
     }
   }
 
-  /** Whether the process of every live term, in any shard, knows wide sessions. */
-  allKnowWideSessions(): boolean {
-    for (const { info } of this.byId.values()) if (info?.lacksWideSessions) return false;
-    return true;
-  }
-
   private intern(id: string, shard: number): Term {
     let term = this.byId.get(id);
     if (term === undefined) {

@@ -17,6 +17,5 @@ export const OVERLOAD_REASONS = [
   'store_full',
   'watches_full',
   'slot_full',
-  'silent_waiter',
 ] as const;
 export type OverloadReason = (typeof OVERLOAD_REASONS)[number];

@@ -11,8 +11,7 @@
  *   top       order:u8 isHistory:u8 limit:u16   key: the prefix                            top.ts
  *
  * A version that doesn't know a query takes it for a listing with a limit of 0, and returns an empty page. It closes
- * the link if a relayed call is longer than the metadata of a lock. Version 0.2.0 ignores `historyMs`, and
- * versions up to 0.9.0 ignore `withSessions`. With a `sessionFilter`, version 0.10.0 ignores it too.
+ * the link if a relayed call is longer than the metadata of a lock.
  */
 import { Buffer } from 'node:buffer';
 import { Kind, Op } from '../../platform/op.ts';

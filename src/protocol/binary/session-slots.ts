@@ -24,7 +24,7 @@ export interface SessionSlot {
 export interface WideSlots {
   /** Shared with other sessions, so it must not be changed. */
   readonly pending: SlotSet;
-  /** The session had lost no lock this long ago. Version 0.7.0 sends the session's age. */
+  /** The session had lost no lock this long ago. */
   readonly sinceIntactMs: number;
 }
 

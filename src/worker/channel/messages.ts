@@ -159,19 +159,13 @@ export interface WorkerReturnsDone {
 
 /** A living term, with the fields of its record. */
 export interface TermInfo
-  extends Omit<ProcessIdentity, 'id' | 'isGateway'>, Partial<Pick<TermRecord, 'born' | 'formats'>> {
+  extends Omit<ProcessIdentity, 'id' | 'isGateway'>, Partial<Pick<TermRecord, 'born'>> {
   readonly id: string;
   readonly process: string;
   readonly worker: number;
   readonly state: TermState;
   /** The process that has a current copy of the term's slots. */
   readonly standby?: string;
-  /** False: slots can't move between shards while this process lives. */
-  readonly supportsMoves?: boolean;
-  /** Whether the process accepts client addresses in forwards, for its audit trail. */
-  readonly acceptsAddresses?: boolean;
-  /** Set if its process treats every session as narrow. */
-  readonly lacksWideSessions?: boolean;
 }
 
 /** All living terms of a shard, sent whenever they change. Only worker 0 of a process sends it. */

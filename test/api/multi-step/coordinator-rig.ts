@@ -145,7 +145,6 @@ export class CoordinatorProcess {
         map: {
           at: (slot) => ({ id: `t${slot % 3}` }),
           slotsWithOwnerOf: () => allSlots,
-          allKnowWideSessions: () => !gate.hasOlderProcess,
         },
       },
     });

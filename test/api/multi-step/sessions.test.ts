@@ -1,5 +1,4 @@
 import { beforeEach, describe, expect, test } from 'vitest';
-import { LIMITS } from '../../../src/platform/limits.ts';
 import { Kind } from '../../../src/platform/op.ts';
 import { Section } from '../../../src/protocol/binary/response.ts';
 import {
@@ -106,28 +105,6 @@ describe('a session', () => {
     const again = a.session(Kind.sessionOpen, S, TTL_MS);
     await clock.run(100);
     expect(again.results).toMatchObject([{ status: 200 }]);
-  });
-
-  test('beside an older version, many slots are renewed with a bounded number of ops under way', async () => {
-    await begin(LIMITS.slots);
-    gate.hasOlderProcess = true;
-    await open();
-    const tokens = Array.from({ length: 20_000 }, (_, i) => a.acquire(`lock-${i}`, freshToken(), S));
-    await clock.run(200);
-    expect(tokens.every(({ results }) => results.length === 1 && results[0].status === 201)).toBe(true);
-    const slots = gate.stubs.length;
-    expect(slots).toBeGreaterThan(4_000);
-    gate.underWayMax = 0;
-    const renewed = a.session(Kind.sessionRenew, S);
-    await clock.run(200);
-    expect(renewed.results).toMatchObject([{ status: 200 }]);
-    expect(gate.done[Kind.stubRenew]).toBe(slots);
-    expect(gate.underWayMax).toBe(LIMITS.fanOutMax);
-    const ended = a.session(Kind.sessionEnd, S);
-    await clock.run(200);
-    expect(ended.results).toMatchObject([{ status: 204 }]);
-    expect(gate.claims.length).toBe(0);
-    expectQuiet(a);
   });
 });
 

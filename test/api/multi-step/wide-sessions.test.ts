@@ -110,18 +110,6 @@ it('ends all locks with one op, and then rejects acquires through a process that
   expect([gate.claims, gate.stubs]).toEqual([[], []]);
 });
 
-it('renews each slot alone where an older version responds for one stub only', async () => {
-  await holdAll(40);
-  await clock.run(TTL_MS / 2);
-  gate.around = (op, decide) => {
-    if (op.kind === Kind.stubRenew) op.flags = 0;
-    decide();
-  };
-  const sentAt = clock.now();
-  expect(await ask(Kind.sessionRenew)).toMatchObject({ status: 200 });
-  expect(gate.claims.filter(({ promisedUntil }) => promisedUntil >= sentAt + TTL_MS)).toHaveLength(40);
-});
-
 it('asks again for the slots that a response has not covered', async () => {
   await holdAll(40);
   gate.rewrite = (kind, response) => {
@@ -140,17 +128,6 @@ it('ends when a term reports lost locks', async () => {
   };
   expect(await ask(Kind.sessionRenew)).toMatchObject({ code: 'session_ended' });
   expect(gate.sessions).toEqual([]);
-});
-
-it('stays narrow beside an older version, and is widened by the first keep-alive afterwards', async () => {
-  gate.hasOlderProcess = true;
-  await holdAll(40);
-  expect(await ask(Kind.sessionRenew)).toMatchObject({ status: 200 });
-  expect([...gate.sessions[0].slots().values()]).toEqual(Array(40).fill(true));
-  gate.hasOlderProcess = false;
-  expect(await ask(Kind.sessionRenew)).toMatchObject({ status: 200 });
-  expect([...gate.sessions[0].slots().values()]).toEqual(Array(SLOTS).fill(false));
-  expect(gate.claims).toHaveLength(40);
 });
 
 it('does not outlive locks that its keep-alives cannot reach', async () => {

@@ -57,8 +57,6 @@ export class GatedWorker extends WorkerRows implements WorkerGate {
   silent = false;
   /** Long, so that the worker still executes an op that a front has given up on. */
   requestTimeoutMs = 60_000;
-  /** What the coordinators know of the cluster. */
-  hasOlderProcess = false;
   batches = 0;
   ops = 0;
   underWayMax = 0;

@@ -236,15 +236,6 @@ describe('a client disconnects', () => {
   });
 });
 
-test('a silent wait that an older owner withdraws gets an error that clients retry', () => {
-  const [client, wait] = waiting();
-  client.handle!.setSilent!(true);
-  rig.says(rig.last, 200);
-  rig.fails(wait, 'cancelled');
-  expect(client.finals).toEqual(['rejected overloaded']);
-  expectOver();
-});
-
 test('a watch that its client ends is over at once', () => {
   const client = rig.watch();
   const watch = rig.last;

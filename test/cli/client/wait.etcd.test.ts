@@ -31,7 +31,7 @@ describe.skipIf(etcdMissing)('holdfast wait', () => {
     await cluster.startShards(1);
     [first] = (
       await cluster.startProcesses(1, {
-        env: { ...PATIENT_SERVER, HOLDFAST_FAILURE_TIMEOUT: '60s' },
+        env: { ...PATIENT_SERVER, HOLDFAST_FAILURE_TIMEOUT: '60s', HOLDFAST_ALLOW_ROLLBACK: 'on' },
         args: ['--workers', '1'],
       })
     ).places;

@@ -8,21 +8,19 @@ import { makeOp, Pair } from './rig.ts';
 
 const STEP_MS = 2 * LIMITS.peerPingMs;
 
-function start({ reports }: { reports: boolean }) {
+function start() {
   const pair = Pair.up();
   const backlog = { ownFill: 0, ownState: WorkState.working as number };
-  const checked: number[] = [];
-  const overload = { admitsForward: (_op: unknown, _link: unknown, open: number) => checked.push(open) > 0 };
-  Object.assign(pair.owner.context, { overload }, reports && { backlog });
+  Object.assign(pair.owner.context, { backlog });
   pair.pass(STEP_MS);
   const forward = (count: number): void => {
     for (let id = 0; id < count; id++) pair.sender.forward(makeOp({ id }));
   };
-  return { pair, backlog, checked, forward, link: pair.sender.peers.backlogs.get('b')! };
+  return { pair, backlog, forward, link: pair.sender.peers.backlogs.get('b')! };
 }
 
 test('forwards fill a link until the owner has read them, and then only if its workers are behind', () => {
-  const { pair, backlog, forward, link } = start({ reports: true });
+  const { pair, backlog, forward, link } = start();
   link.distanceMs = 0;
   forward(LIMITS.backlogOpsMax);
   expect(link.fill).toBeGreaterThanOrEqual(1);
@@ -40,7 +38,7 @@ test('forwards fill a link until the owner has read them, and then only if its w
 });
 
 test('a link that breaks is down, and starts anew', () => {
-  const { pair, forward, link } = start({ reports: true });
+  const { pair, forward, link } = start();
   forward(100);
   pair.pass(STEP_MS);
   pair.cable.cut('connection reset');
@@ -50,26 +48,8 @@ test('a link that breaks is down, and starts anew', () => {
   expect([link.state, link.sent, link.report?.read]).toEqual([WorkState.working, 0, 0]);
 });
 
-test('an owner without reports gets a fixed window', () => {
-  const { pair, forward, link } = start({ reports: false });
-  forward(1_024);
-  pair.pass(STEP_MS);
-  link.distanceMs = 0;
-  expect([link.report, link.fill]).toEqual([undefined, 1_024 / LIMITS.olderPeerOpsMax]);
-});
-
-test.each([true, false])(
-  "the owner limits a link itself only if the sender doesn't: reports %s",
-  (reports) => {
-    const { pair, checked, forward } = start({ reports });
-    forward(1);
-    pair.pass(STEP_MS);
-    expect(checked).toEqual(reports ? [] : [1]);
-  },
-);
-
 test('upkeep is forwarded when the link is full of new work', () => {
-  const { pair, forward } = start({ reports: true });
+  const { pair, forward } = start();
   setLimits({ peerRequestsMax: 8 });
   forward(8);
   const outcomes = [Kind.get, Kind.release].map((kind) =>

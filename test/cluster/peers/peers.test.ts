@@ -79,12 +79,8 @@ test.each([
   expect(onVacated).toHaveBeenCalledTimes(vacated === undefined ? 0 : 1);
 });
 
-test('the reasons with which the released versions reject a link to their predecessor are understood', () => {
-  const reasons = [
-    'it means another process than the one at this address',
-    'another process uses this address now',
-  ];
-  expect(reasons.map(isAddressReused)).toEqual([true, true]);
+test('the reason with which the previous release rejects a link to its predecessor is understood', () => {
+  expect(isAddressReused('another process uses this address now')).toBe(true);
 });
 
 test('a peer counts as heard only while its messages arrive', () => {

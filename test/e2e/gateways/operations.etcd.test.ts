@@ -12,15 +12,12 @@ import { Relay } from '../../client/live/relay.ts';
 import { until } from '../../../harness/patience.ts';
 import { Cluster } from '../../../harness/servers/cluster.ts';
 import { shardOn } from '../../../harness/servers/etcd.ts';
-import { type HoldfastServer, ROOT, startHoldfast } from '../../../harness/servers/holdfast.ts';
+import { type HoldfastServer, startHoldfast } from '../../../harness/servers/holdfast.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
-import { releaseMissing } from '../../servers/missing/release.ts';
 import { provideTool } from '../../../harness/servers/programs/table.ts';
-import { provideRelease } from '../../../harness/servers/release.ts';
 import { HttpClient } from '../http.ts';
 
 const ROLES = ['owner', 'gateway'];
-const FIRST_WITH_GATEWAYS = 'ab66955d';
 const POLLED = { interval: 200 };
 
 let cluster: Cluster;
@@ -36,14 +33,9 @@ const command = (...args: string[]) => holdfast(args, cluster.folder, { XDG_STAT
 const weighted = (...weights: number[]) =>
   weights.map((weight, i) => ({ ...shardOn(cluster.shards[i], `s${i}`), weight }));
 
-async function start(
-  role: string,
-  file: string,
-  more: string[] = [],
-  program = ROOT,
-): Promise<HoldfastServer> {
+async function start(role: string, file: string, more: string[] = []): Promise<HoldfastServer> {
   const args = ['--role', role, '--shards', file, '--workers', '1', '--data', `data-${starts++}`, ...more];
-  return cluster.stopLater(await startHoldfast({ folder: cluster.folder, args, program }));
+  return cluster.stopLater(await startHoldfast({ folder: cluster.folder, args }));
 }
 
 /** Pauses the only process that is left, until the shard has forgotten it. */
@@ -125,27 +117,6 @@ describe.skipIf(etcdMissing)('operations', () => {
       await expectConversionRejected(forgotten);
       await convertWithout(forgotten);
       await expectUnready(forgotten, /restart this process/);
-    },
-  );
-
-  test.skipIf(releaseMissing)(
-    'a gateway of 0.5.0 prevents a conversion, or has its forwards rejected',
-    async () => {
-      const first = await start('owner', 'one.yaml');
-      const forgotten = await start(
-        'gateway',
-        'one.yaml',
-        [],
-        (await provideRelease(FIRST_WITH_GATEWAYS)).path,
-      );
-      await first.stop();
-      await expectConversionRejected(forgotten);
-      const owner = await convertWithout(forgotten);
-      await until(async () => {
-        await at(forgotten).acquire('@b:job', {});
-        expect(owner.output).toContain("doesn't know the cluster's places");
-      });
-      expect((await get(owner, '/v1/locks')).body.locks).toHaveLength(1);
     },
   );
 

@@ -15,10 +15,7 @@ import { startHoldfast } from '../../../harness/servers/holdfast.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
 import { haproxyMissing } from '../../servers/missing/haproxy.ts';
 import { releaseMissing } from '../../servers/missing/release.ts';
-import { provideRelease, RELEASES, RELEASES_TO_RUN } from '../../../harness/servers/release.ts';
-
-/** The first release has no client. */
-const WITH_CLIENTS = RELEASES_TO_RUN.filter((release) => release !== RELEASES[0]);
+import { LATEST_RELEASE, provideRelease } from '../../../harness/servers/release.ts';
 
 /** Returns the clients of both versions, with both transports. */
 async function clientsOf(program: string, url: string): Promise<Holdfast[]> {
@@ -37,38 +34,35 @@ async function processAt(url: string): Promise<string> {
   return (await fetch(`${url}/healthz`)).headers.get('x-request-id')!.replace(/-\w+$/, '');
 }
 
-describe.skipIf(etcdMissing || haproxyMissing || releaseMissing).each(WITH_CLIENTS)(
-  'release %s',
-  (release) => {
-    const folder = useFolder();
+describe.skipIf(etcdMissing || haproxyMissing || releaseMissing)('the previous release', () => {
+  const folder = useFolder();
 
-    it('shares a balancer and a lock with this version', async () => {
-      const { path: program } = await provideRelease(release);
-      const etcd = await startTestEtcd();
-      onTestFinished(() => etcd.stop());
-      const backends = [];
-      for (const [name, version] of Object.entries({ released: { program }, current: {} })) {
-        const server = await startHoldfast({
-          folder: await mkdtemp(join(folder, name)),
-          etcd: [etcd.endpoints],
-          ...version,
-        });
-        onTestFinished(() => server.kill());
-        backends.push({ name, port: server.port, url: server.url });
-      }
-      const [port] = await freePorts(1);
-      const binary = await provideProgram('haproxy');
-      const haproxy = await Haproxy.start({ binary, folder, port, backends });
-      onTestFinished(() => haproxy.stop());
-      // The balancer alternates while it has no other connections, so the first client begins once with each.
-      for (const last of backends) {
-        const wanted = await processAt(last.url);
-        await until(async () => (await processAt(haproxy.url)) === wanted);
-        await passLockAround(await clientsOf(program, haproxy.url));
-      }
-    });
-  },
-);
+  it('shares a balancer and a lock with this version', async () => {
+    const { path: program } = await provideRelease(LATEST_RELEASE);
+    const etcd = await startTestEtcd();
+    onTestFinished(() => etcd.stop());
+    const backends = [];
+    for (const [name, version] of Object.entries({ released: { program }, current: {} })) {
+      const server = await startHoldfast({
+        folder: await mkdtemp(join(folder, name)),
+        etcd: [etcd.endpoints],
+        ...version,
+      });
+      onTestFinished(() => server.kill());
+      backends.push({ name, port: server.port, url: server.url });
+    }
+    const [port] = await freePorts(1);
+    const binary = await provideProgram('haproxy');
+    const haproxy = await Haproxy.start({ binary, folder, port, backends });
+    onTestFinished(() => haproxy.stop());
+    // The balancer alternates while it has no other connections, so the first client begins once with each.
+    for (const last of backends) {
+      const wanted = await processAt(last.url);
+      await until(async () => (await processAt(haproxy.url)) === wanted);
+      await passLockAround(await clientsOf(program, haproxy.url));
+    }
+  });
+});
 
 async function passLockAround(clients: readonly Holdfast[]): Promise<void> {
   try {

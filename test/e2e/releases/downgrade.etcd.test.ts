@@ -1,4 +1,4 @@
-/** Version 0.10.0 has no commit log, and assumes two embedded shards. Its folders, backups and files must work. */
+/** Data folders and backups pass between this version and the previous release, until the upgrade is final. */
 import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
@@ -6,23 +6,22 @@ import { PROVISION_MS, shardOn, startTestEtcd } from '../../../harness/servers/e
 import {
   type HoldfastServer,
   ROOT,
-  spawnHoldfast,
   startHoldfast,
   temporaryFolder,
 } from '../../../harness/servers/holdfast.ts';
-import { holdfastOf, provideRelease } from '../../../harness/servers/release.ts';
+import { holdfastOf, LATEST_RELEASE, provideRelease } from '../../../harness/servers/release.ts';
 import { holdfast } from '../../cli/command.ts';
 import { acquireAll, expectRestored, statusesOf } from '../../cli/maintenance/locks.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
 import { releaseMissing } from '../../servers/missing/release.ts';
 
-describe.skipIf(etcdMissing || releaseMissing)('embedded shards and 0.10.0', () => {
+describe.skipIf(etcdMissing || releaseMissing)('embedded shards and the previous release', () => {
   let release: string;
   let folder: string;
   let server: HoldfastServer;
   let held: string[];
 
-  beforeAll(async () => void ({ path: release } = await provideRelease('d107e604')), PROVISION_MS);
+  beforeAll(async () => void ({ path: release } = await provideRelease(LATEST_RELEASE)), PROVISION_MS);
   beforeEach(async () => {
     ({ path: folder } = await temporaryFolder());
     held = [];
@@ -33,7 +32,7 @@ describe.skipIf(etcdMissing || releaseMissing)('embedded shards and 0.10.0', () 
   });
 
   const start = async (program: string, ...args: string[]) =>
-    (server = await startHoldfast({ folder, program, args }));
+    (server = await startHoldfast({ folder, program, args, env: { HOLDFAST_ALLOW_ROLLBACK: 'on' } }));
 
   /** Checks the earlier locks, and acquires more. A worker's first commit bypasses the log, so it takes two. */
   async function goOn(): Promise<void> {
@@ -44,32 +43,18 @@ describe.skipIf(etcdMissing || releaseMissing)('embedded shards and 0.10.0', () 
     }
   }
 
-  it('0.10.0 rejects a new folder after a crash, and serves it after a clean stop', async () => {
-    const args = ['--workers', '2', '--audit', 'audit'];
-    await start(ROOT, ...args);
-    await goOn();
-    await server.stop();
-    await start(release, ...args);
-    await goOn();
-    await server.stop();
-    await start(ROOT, ...args);
-    await goOn();
-    await server.kill();
-
-    server = await spawnHoldfast({ folder, program: release, args });
-    expect((await server.ended).code).toBe(78);
-    expect(server.output).toContain('another version of Holdfast');
-    for (const program of [ROOT, release]) {
-      await start(program, ...args);
+  it('each version serves the folder after the other has crashed', async () => {
+    for (const program of [ROOT, release, ROOT]) {
+      await start(program, '--workers', '2', '--audit', 'audit');
       await goOn();
-      expect((await server.stop()).code).toBe(0);
+      await server.kill();
     }
   });
 
-  it.each(['0.10.0', 'this version'])(
+  it.each(['the previous release', 'this version'])(
     'a backup of %s is restored by the other on a new machine',
     async (maker) => {
-      const [first, second] = maker === '0.10.0' ? [release, ROOT] : [ROOT, release];
+      const [first, second] = maker !== 'this version' ? [release, ROOT] : [ROOT, release];
       await start(first);
       for (const prefix of ['first', 'kept']) await acquireAll(server, prefix);
       await holdfastOf(first, ['shards', 'backup', 'saved'], folder);

@@ -1,4 +1,4 @@
-/** Releases must read journal entries larger than the 256 KiB that the first ones write, beside group checkpoints. */
+/** After a crash, the previous release must read the largest journal entries, beside group checkpoints. */
 import { describe, it } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { openEtcdStore } from '../../../src/storage/etcd/store.ts';
@@ -8,12 +8,12 @@ import { PROVISION_MS, startTestEtcd } from '../../../harness/servers/etcd.ts';
 import { pause, startHoldfast, temporaryFolder } from '../../../harness/servers/holdfast.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
 import { releaseMissing } from '../../servers/missing/release.ts';
-import { provideRelease, RELEASES_TO_RUN } from '../../../harness/servers/release.ts';
+import { LATEST_RELEASE, provideRelease } from '../../../harness/servers/release.ts';
 import { HttpClient } from '../http.ts';
 
 const LARGE = { op: 'acquire', ttlMs: 600_000, metadata: { note: 'x'.repeat(900) } };
 
-describe.skipIf(etcdMissing || releaseMissing).each(RELEASES_TO_RUN)('release %s', (release) => {
+describe.skipIf(etcdMissing || releaseMissing)('the previous release', () => {
   it(
     'takes over from a journal with entries of the largest size',
     { timeout: PROVISION_MS },
@@ -26,7 +26,7 @@ describe.skipIf(etcdMissing || releaseMissing).each(RELEASES_TO_RUN)('release %s
       onTestFinished(() => store.close());
       const args = ['--workers', '1', '--request-timeout-ms', '60000'];
       const options = { folder: folder.path, etcd: [etcd.endpoints], args };
-      const current = await startHoldfast(options);
+      const current = await startHoldfast({ ...options, args: [...args, '--allow-rollback'] });
       onTestFinished(() => current.kill());
 
       let names: string[] = [];
@@ -52,7 +52,7 @@ describe.skipIf(etcdMissing || releaseMissing).each(RELEASES_TO_RUN)('release %s
           .entries,
       ).not.toEqual([]);
 
-      const older = await startHoldfast({ ...options, program: (await provideRelease(release)).path });
+      const older = await startHoldfast({ ...options, program: (await provideRelease(LATEST_RELEASE)).path });
       onTestFinished(() => older.kill());
       const { body } = await new HttpClient(older.url).batch(names.map((name) => ({ op: 'acquire', name })));
       expect(body.results).toMatchObject(names.map(() => ({ status: 409 })));

@@ -19,7 +19,6 @@ export const TIMEOUT_MS = 8_000;
 const FRAME_OPS_MAX = 64;
 /** The costs of a main thread, in ms. It can send 1,000 ops per ms. */
 const [FRAME_COST, OP_COST, REJECTION_COST] = [0.002, 0.001, 0.0002];
-const LINK = { principal: '', address: '', connection: 'peer' };
 const op = new Op();
 
 /** Callers choose the slot themselves: it is the number of its owner. */
@@ -131,8 +130,8 @@ export class Process {
   readonly backlogs: Backlogs;
   readonly worker: Worker;
   readonly inbound: Link[] = [];
-  /** Whether it is a version without admission and without backlog reports. */
-  isOlder = false;
+  /** For a comparison with a server that has no admission. */
+  admitsAll = false;
   /** The round trip of its links. */
   distanceMs = 2;
   /** Slows its main thread down. */
@@ -257,9 +256,7 @@ class Link {
 
   report(): void {
     const { owner } = this;
-    const report = owner.isOlder
-      ? undefined
-      : this.reporter.next(this.read, this.open, owner.senders, owner.backlogs);
+    const report = this.reporter.next(this.read, this.open, owner.senders, owner.backlogs);
     if (report !== undefined) this.carry(() => (this.backlog.report = report));
   }
 
@@ -275,10 +272,7 @@ class Link {
     };
     this.read += ops.count;
     this.open += ops.count;
-    op.kind = ops.kind;
-    if (this.sender.isOlder && !owner.isOlder && !owner.gate.admitsForward(op, LINK, this.open))
-      respond(false, ops.count);
-    else owner.send(this.model.owners.indexOf(owner), { ...ops, respond });
+    owner.send(this.model.owners.indexOf(owner), { ...ops, respond });
     this.report();
   }
 
@@ -351,7 +345,7 @@ export class Caller {
     const receivedAt = this.model.now;
     const take = (verdict: Verdict): void => this.take(count, sentAt, verdict);
     entry.gate.count(flow, count, receivedAt);
-    const verdict = entry.isOlder ? ADMIT : entry.gate.decide(flow, count);
+    const verdict = entry.admitsAll ? ADMIT : entry.gate.decide(flow, count);
     if (verdict !== undefined) take(verdict);
     else
       entry.gate.hold(flow, {

@@ -156,25 +156,6 @@ describe('under a flood', () => {
     for (const caller of small) expectUndisturbed(caller);
     expect(total(flood, 'completed')).toBeGreaterThan(0.95 * CAPACITY * 1_000);
   });
-
-  it('from an older process, the owner rejects only that link', () => {
-    const model = new Model(CAPACITY);
-    const entry = Object.assign(model.addGateway(), { isOlder: true });
-    const [flood, small] = [model.call(3 * CAPACITY, { entry }), model.call(SMALL)];
-    model.run(3_000);
-    expectUndisturbed(small, 400);
-    expect(flood.rejected).toBeGreaterThan(0);
-  });
-
-  it('an older owner gets a fixed window', () => {
-    const model = new Model(CAPACITY);
-    model.owners[0].isOlder = true;
-    const entry = model.addGateway();
-    const [flood, small] = [model.call(3 * CAPACITY, { entry }), model.call(SMALL, { entry })];
-    model.run(3_000);
-    expectUndisturbed(small, 400);
-    expect(flood.rejected).toBeGreaterThan(0);
-  });
 });
 
 describe('callers that limit their open requests', () => {
@@ -352,10 +333,10 @@ describe('nothing is rejected', () => {
     });
     let served = 0;
     const property = fc.property(scenario, ({ owners, perMs, callers, hasGateway, phases }) => {
-      const [without, gated] = [true, false].map((isOlder) => {
+      const [without, gated] = [true, false].map((admitsAll) => {
         const model = new Model(...Array<number>(owners).fill(CAPACITY));
         const entry = hasGateway ? model.addGateway() : model.owners[0];
-        for (const process of [entry, ...model.owners]) process.isOlder = isOlder;
+        for (const process of [entry, ...model.owners]) process.admitsAll = admitsAll;
         const load = Array.from({ length: callers }, () => model.call(perMs / callers, { entry }));
         const outcome = { rejected: 0, slowestMs: 0 };
         const run = (ms: number): void => {

@@ -18,9 +18,9 @@ import { LIMITS } from '../../../platform/limits.ts';
 import type { Log } from '../../../platform/log.ts';
 import type { OverloadReason } from '../../../platform/metrics/overload-reasons.ts';
 import type { OverloadState } from '../../../platform/metrics/overload.ts';
-import { isUpkeep, type Op } from '../../../platform/op.ts';
+import type { Op } from '../../../platform/op.ts';
 import type { Backlogs } from './backlogs.ts';
-import type { Flow, FlowName, Verdict, Waiting, WorkFlow } from './flows.ts';
+import type { Flow, Verdict, Waiting, WorkFlow } from './flows.ts';
 import { ADMIT, CHECK, Flows, HURRY, shedFor } from './flows.ts';
 import { LoadState } from './load-state.ts';
 import { ShedReport } from './shed-report.ts';
@@ -117,13 +117,6 @@ export class Overload {
     const reason = verdict === ADMIT ? undefined : this.rejectionOf(op, flow, verdict);
     if (reason !== undefined) this.report.countOp(op.kind, reason, flow.name);
     return reason === undefined;
-  }
-
-  /** Decides on a forward from a version that ignores backlog reports, and has `open` forwards here. */
-  admitsForward(op: Op, link: FlowName, open: number): boolean {
-    const isShed = open > LIMITS.olderPeerOpsMax && !isUpkeep(op.kind) && this.settings.backlogs.ownFill >= 1;
-    if (isShed) this.report.countOp(op.kind, 'worker_busy', link);
-    return !isShed;
   }
 
   /** Sheds what waits, of one caller or of all. */

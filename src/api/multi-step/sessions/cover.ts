@@ -5,8 +5,6 @@
  *
  *   slots are left ─► one op to each of their owners ─► covered, or unreachable: no longer left
  *         ▲───────────────────────────────────────────┘
- *
- * An older version responds for one slot only. The other slots of its term then get one op each.
  */
 import { KindFlag, Op } from '../../../platform/op.ts';
 import { SlotSet } from '../../../platform/slot-set.ts';
@@ -21,15 +19,15 @@ export interface CoverSettings {
   /** Each slot is removed when it is done. */
   readonly slots: SlotSet;
   readonly receivedAt: number;
-  /** Fills `op` with the op for the stub in this slot. If `isWide`, it is for the slot's whole term. */
-  fill(op: Op, slot: number, isWide: boolean): void;
+  /** Fills `op` with the op for this slot's whole term. */
+  fill(op: Op, slot: number): void;
   finished(renewal: Renewal): void;
 }
 
 interface Target {
   readonly slot: number;
-  /** The slots that are thought to have the same owner. undefined: the op is for this slot alone. */
-  readonly group: SlotSet | undefined;
+  /** The slots that are thought to have the same owner. */
+  readonly group: SlotSet;
 }
 
 const op = new Op();
@@ -52,7 +50,6 @@ function middleOf(left: SlotSet, group: SlotSet): number {
 class Cover {
   private readonly settings: CoverSettings;
   private readonly covered = new SlotSet();
-  private singles: Target[] = [];
   private renewal = NO_STUBS;
   private isFirstStep = true;
 
@@ -68,9 +65,9 @@ class Cover {
       return finished(combine(this.renewal, UNREACHABLE));
     fanOut({
       items,
-      send: ({ slot, group }, done) => {
-        fill(op, slot, group !== undefined);
-        if (group !== undefined) op.set(KindFlag.wholeTerm);
+      send: ({ slot }, done) => {
+        fill(op, slot);
+        op.set(KindFlag.wholeTerm);
         calls.callAt(slot, op, RetryOn.shed, done);
       },
       responded: (target, { response }) => {
@@ -82,8 +79,7 @@ class Cover {
 
   private takeTargets(): Target[] {
     const { calls, slots } = this.settings;
-    const targets = this.singles;
-    this.singles = [];
+    const targets: Target[] = [];
     ungrouped.addAll(slots);
     for (const slot of ungrouped) {
       const group = calls.slots.map.slotsWithOwnerOf(slot);
@@ -108,11 +104,9 @@ class Cover {
       return { result: 'renewed', until: Infinity, locks };
     }
     const renewal = renewalOfStub(response, receivedAt);
-    if (group === undefined) return renewal;
     slots.delete(slot);
-    if (renewal.result === 'renewed')
-      for (const other of group) if (slots.has(other)) this.singles.push({ slot: other, group: undefined });
     slots.subtract(group);
-    return renewal;
+    // Without a coverage, nothing shows that the other slots of the group were renewed.
+    return renewal.result === 'renewed' ? UNREACHABLE : renewal;
   }
 }

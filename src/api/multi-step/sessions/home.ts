@@ -48,9 +48,9 @@ function fill({ name, receivedAt }: SessionContext, kind: number): void {
 }
 
 /** Reads a successful response, and records whether this process's acquires may skip the join. */
-export function learnSlots({ calls, known, name }: SessionContext, response: OpResponse): SlotList {
+export function learnSlots({ known, name }: SessionContext, response: OpResponse): SlotList {
   const slots = readSlots(response);
-  if (slots.wide !== undefined && calls.slots.map.allKnowWideSessions()) known.widened(name);
+  if (slots.wide !== undefined) known.widened(name);
   else known.narrowed(name);
   return slots;
 }

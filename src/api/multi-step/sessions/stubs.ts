@@ -51,16 +51,14 @@ export function renewListed(
 export function renewTerms(session: SessionContext, slots: SlotList, done: (renewal: Renewal) => void): void {
   const { calls, receivedAt } = session;
   const { pending, sinceIntactMs } = slots.wide!;
-  const mayOpen = calls.slots.map.allKnowWideSessions();
   cover({
     calls,
     slots: pending.copy(),
     receivedAt,
-    fill: (op, slot, isWide) => {
+    fill: (op, slot) => {
       fillRenewal(op, session, slots);
-      if (!isWide) return;
       op.sinceIntactMs = sinceIntactMs;
-      if (mayOpen && hasWholePlace(session, slots, slot)) op.set(KindFlag.opensPlace);
+      if (hasWholePlace(session, slots, slot)) op.set(KindFlag.opensPlace);
     },
     finished: done,
   });

@@ -63,7 +63,7 @@ export class SessionWidenings {
     const { bySession } = this;
     const { calls } = this.settings;
     if (bySession.has(name.text) || bySession.size >= WIDENINGS_MAX) return;
-    if (calls.full(1) || !calls.slots.map.allKnowWideSessions()) return;
+    if (calls.full(1)) return;
     const stuck = calls.clock.after(STUCK_SHARE * calls.requestTimeoutMs, () =>
       this.letPass(widening, Infinity),
     );
@@ -126,12 +126,9 @@ function widen(session: SessionContext, slot: number, finished: () => void): voi
   const { clock, requestTimeoutMs } = session.calls;
   const join = (slots: SlotList): void => {
     if (clock.now() >= session.receivedAt + requestTimeoutMs) return finished();
-    // An older process may have started while the widening was queued.
-    if (!session.calls.slots.map.allKnowWideSessions()) return finished();
     if (hasWholePlace(session, slots, slot)) return renewTerms(session, slots, finished);
     joinPlace(session, slot, ({ response }) => {
       const joined = response.code === 0 ? learnSlots(session, response) : undefined;
-      // An older home stays narrow.
       if (joined?.wide === undefined) finished();
       else join(joined);
     });

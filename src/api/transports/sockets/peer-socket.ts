@@ -46,8 +46,6 @@ import {
 import { writeRejection } from '../../../protocol/binary/rejection.ts';
 import { readQuery } from '../../../protocol/binary/queries.ts';
 import type { Connection, Connections } from '../../connections/connections.ts';
-import type { FlowName } from '../../admission/overload/flows.ts';
-import type { Overload } from '../../admission/overload/overload.ts';
 import { bytesOf, type Payload } from '../listeners/listener.ts';
 import { ForwardedWaits } from './forwarded-waits.ts';
 
@@ -77,9 +75,7 @@ export interface PeerContext {
   readonly requestTimeoutMs: number;
   readonly identity: PeerIdentity;
   readonly randomBytes: RandomBytes;
-  /** Decides which requests to shed under overload. */
-  readonly overload?: Pick<Overload, 'admitsForward'> | undefined;
-  /** What the sender is told. Undefined sends no reports, like older versions. */
+  /** What the sender is told. */
   readonly backlog?: OwnBacklog | undefined;
   readonly peers: InboundPeers;
   /** Returns what this process reports about its health; undefined for a gateway. */
@@ -110,7 +106,6 @@ export class PeerSocket implements Connection {
   private readonly context: PeerContext;
   private readonly writer: PeerWriter;
   private readonly address: string;
-  private readonly name: FlowName;
   private readonly number: number;
   private state: 'handshake' | 'open' | 'closed' = 'handshake';
   private readonly acceptor: Acceptor;
@@ -145,7 +140,6 @@ export class PeerSocket implements Connection {
     this.context = context;
     this.writer = writer;
     this.address = address;
-    this.name = { principal: '', address, connection: 'peer' };
     this.acceptor = new Acceptor(context.identity, context.randomBytes, certificate);
     this.reader = new FrameReader(context.routing.slots);
     this.heardAt = context.clock.now();
@@ -312,7 +306,6 @@ export class PeerSocket implements Connection {
 
   private take(now: number): void {
     const { connections, routing, requestTimeoutMs } = this.context;
-    const overload = this.reader.followsBacklog ? undefined : this.context.overload;
     const { reader, number } = this;
     const { count, seenRejections } = reader;
     this.open += count;
@@ -349,7 +342,6 @@ export class PeerSocket implements Connection {
         continue;
       }
       if (query?.type === 'relay') void this.serveRelayed(op.id, query.call);
-      else if (overload?.admitsForward(op, this.name, this.open) === false) this.reject(op.id, 'overloaded');
       else if (op.isWaitOrWatch && !this.waits.add(op.id)) this.reject(op.id, connections.overloaded());
       else if (!routing.submitForwarded(op, reader.term)) this.notOwner(op);
     }

@@ -33,7 +33,7 @@ interface Request {
 
 /** The share of the time that scans get while other ops arrive, and that their responses get of the main thread. */
 const SHARE = 1 / 4;
-/** A process sends only a few scans at once, unless its version is 0.6.0 or older, or their callers have left. */
+/** A process sends only a few scans at once, unless their callers have left. */
 const QUEUED_MAX = 256;
 
 export class Scans {

@@ -2,7 +2,6 @@
  * Reports to the front of this process which term owns each slot of a shard. It sends only changes. One
  * worker per process does this.
  */
-import { writableFormats } from '../../../storage/slots/formats.ts';
 import { type TermRecord, PLAN_KEY } from '../../../storage/slots/records.ts';
 import { decodePlan } from '../../../storage/slots/shards-plan.ts';
 import { type WorkerMessage, NO_TERM, type TermInfo } from '../../channel/messages.ts';
@@ -28,22 +27,15 @@ export class OwnerMapPublisher {
     const terms: TermInfo[] = [];
     for (const [id, record] of living) {
       const { process, address, tls, version, commit, region, failureTimeoutMs, lane, state } = record;
-      const { moves, forwards, sessions } = writableFormats([record]);
-      const knows = {
-        supportsMoves: moves > 0,
-        acceptsAddresses: forwards > 0,
-        ...(sessions === 0 && { lacksWideSessions: true }),
-      };
       const own = {
         born: record.born,
-        ...(record.formats && { formats: record.formats }),
         ...(tls && { tls }),
         ...(commit !== undefined && { commit }),
         ...(region !== undefined && { region }),
         ...(failureTimeoutMs !== undefined && { failureTimeoutMs }),
         ...(standbys.has(id) && { standby: standbys.get(id)! }),
       };
-      terms.push({ id, process, address, ...own, version, worker: lane, state, ...knows });
+      terms.push({ id, process, address, ...own, version, worker: lane, state });
     }
     const json = JSON.stringify(terms);
     if (json === this.lastTerms) return;
