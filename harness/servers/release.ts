@@ -47,10 +47,16 @@ export function provideRelease(release: string): Promise<Binary> {
   return provide({ title: `release ${release}`, sources: [{ ...source, version: release }] });
 }
 
-/** Runs the command line of the release in `program`, and rejects if it fails. */
-export async function holdfastOf(program: string, args: readonly string[], cwd: string): Promise<void> {
+/** Runs the command line of the release in `program`. Returns its output, and rejects if it fails. */
+export async function holdfastOf(
+  program: string,
+  args: readonly string[],
+  cwd: string,
+  settings: Readonly<Record<string, string>> = {},
+): Promise<string> {
   const { node } = await serverRuntime();
-  await promisify(execFile)(node, [join(program, 'dist/cli/main.js'), ...args], { cwd });
+  const options = { cwd, env: { ...process.env, ...settings } };
+  return (await promisify(execFile)(node, [join(program, 'dist/cli/main.js'), ...args], options)).stdout;
 }
 
 async function build(release: string, folder: string, say: Say): Promise<string> {

@@ -6,7 +6,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { useFolder } from '../../folder.ts';
 import { holdfast } from '../command.ts';
 
-const RESPONSES: Readonly<Record<string, [status: number, body: object]>> = {
+const RESPONSES: Readonly<Record<string, [status: number, body: Record<string, unknown>]>> = {
   '/v1/cluster': [200, { processes: [], shards: [] }],
   '/v1/activity': [200, { processes: [], missing: [] }],
   '/v1/shards': [200, { version: 0, slotsToMove: 0, obstacles: [], shards: [] }],
@@ -19,7 +19,7 @@ const server = createServer((request, response) => {
     404,
     { code: 'not_found', detail: 'No such route.' },
   ];
-  response.writeHead(status, { 'content-type': 'application/json' }).end(JSON.stringify(body));
+  response.writeHead(status, { 'content-type': 'application/json' }).end(JSON.stringify({ type: `urn:holdfast:error:${String(body['code'])}`, ...body }));
 });
 beforeAll(() => once(server.listen(0, '127.0.0.1'), 'listening').then(() => {}));
 afterAll(() => void server.close());
