@@ -19,7 +19,9 @@ const server = createServer((request, response) => {
     404,
     { code: 'not_found', detail: 'No such route.' },
   ];
-  response.writeHead(status, { 'content-type': 'application/json' }).end(JSON.stringify({ type: `urn:holdfast:error:${String(body['code'])}`, ...body }));
+  response
+    .writeHead(status, { 'content-type': 'application/json' })
+    .end(JSON.stringify({ type: `urn:holdfast:error:${String(body['code'])}`, ...body }));
 });
 beforeAll(() => once(server.listen(0, '127.0.0.1'), 'listening').then(() => {}));
 afterAll(() => void server.close());
