@@ -5,6 +5,9 @@
  *   a record already seen    ignored
  *   a later record           a `gap` event for the missing records, then the record's event
  *
+ * A jump of the slot's counter is a record too, so the numbers that it skips are no gap. In an older copy of a shard,
+ * that record has a number that was already seen, and so the record after it shows the gap.
+ *
  * The conversion is deterministic: every reader produces identical events from the same records.
  */
 import { JournalError } from '../lock/journal/codec.ts';
@@ -139,6 +142,7 @@ export class Chain {
       event.writeGap(record, last === 0 ? 'before' : 'missing', expected);
       this.link(consumer);
     }
+    if (record.kind === TrailKind.raised) return heads.set(slot, record.counter, -1, false, shard);
     const ordinal = this.nextOrdinal(slot, number);
     const hasEvent = record.kind !== TrailKind.none;
     heads.set(slot, number, hasEvent ? ordinal : ordinal - 1, record.isUnfinished, shard);

@@ -58,7 +58,9 @@ export interface CurrentEvent {
   readonly by: string | undefined;
 }
 
-const KINDS: Readonly<Record<Exclude<TrailKind, 0>, EventKind>> = {
+const KINDS: Readonly<
+  Record<Exclude<TrailKind, typeof TrailKind.none | typeof TrailKind.raised>, EventKind>
+> = {
   [TrailKind.granted]: 'granted',
   [TrailKind.renewed]: 'renewed',
   [TrailKind.downgraded]: 'downgraded',

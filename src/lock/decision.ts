@@ -33,6 +33,7 @@ export class Decision {
 
   /** Returns the number of the next effect. */
   nextNumber(): number {
+    this.slot.raiseToFloor(this.effects);
     return ++this.slot.counter;
   }
 

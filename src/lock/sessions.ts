@@ -68,6 +68,7 @@ function widen(decision: Decision, row: number, op: Op): void {
     if (slots.get(of) === undefined) wanted.push(of);
   for (const [of, state] of slots.few) if (state === SessionSlot.active) wanted.push(of);
   if (!slots.isWide) slots.intactAt = op.earliestReceivedAt;
+  if (wanted.length > 0) slot.raiseToFloor(effects);
   // Most effects are far shorter than their bound.
   while (wanted.length > 0 && effects.bytesLeft() >= 2 * JOINED_BYTES_MAX) {
     const fitting = wanted.splice(0, Math.floor(effects.bytesLeft() / JOINED_BYTES_MAX) - 1);

@@ -1,7 +1,8 @@
 /**
  * The state of one slot: its claims, the tokens of claims that ended recently, and
  * the counter that numbers all effects. The fencing token of a grant is the number
- * of its effect, so tokens rise as long as the counter is kept.
+ * of its effect, so tokens rise with the counter. In case the stored counter was an old
+ * one, it jumps to a floor before the first effect after the slot was loaded (`raiseToFloor`).
  *
  * The numbers that a plain op needs are accessors for the slot's summary
  * (lock/table/slot-summary.ts), so the worker's fast path can use them without this object.
@@ -37,7 +38,10 @@ const SESSION_HEAP_BYTES = 1_024;
 const CONTENDED_HEAP_BYTES = 512;
 
 const { COUNTER, CHANGED_IN, SERVED_FROM, FLAGS, SHARD, ANNOUNCEMENT } = SummaryField;
-const { EXTRAS, CLEAN } = SummaryFlag;
+const { EXTRAS, CLEAN, AWAITS_FLOOR } = SummaryFlag;
+
+/** Returns a number above all that the slot has ever used, or undefined if the counter may not jump yet. */
+export type TokenFloor = () => number | undefined;
 
 /** The largest `sizeBytes` that a slot with these rows can have, however many ended tokens it remembers. */
 export function sizeBytesBound(rows: number, textBytes: number): number {
@@ -97,6 +101,9 @@ export class Slot extends ClaimTable {
   hadLockDelay = false;
   /** The rows still have the times of an earlier term. Call `dropOldTimes` before using any. */
   hasOldTimes = false;
+  /** The numbers that the counter has jumped over since `servedFrom`. */
+  skipped = 0;
+  private floor: TokenFloor | undefined;
   private maybeExtras: Extras | undefined;
   /** The keys (latin1) of the stubs in `ended` whose replayed end was no expiry. In memory only. */
   private releasedStubs: Set<string> | undefined;
@@ -145,6 +152,28 @@ export class Slot extends ClaimTable {
   /** The number of the announcement with which the worker began to serve the slot. */
   get announcement(): number {
     return this.summary.getInt32(this.summaryAt + ANNOUNCEMENT, true);
+  }
+
+  /** Makes the next call of `raiseToFloor` consult `floor`. */
+  awaitFloor(floor: TokenFloor): void {
+    this.floor = floor;
+    this.setSummaryFlag(AWAITS_FLOOR, true);
+  }
+
+  /**
+   * Call this before each effect, not only before grants. Otherwise the effects of an older copy could reach the end
+   * of the slot's audit chain, and the jump would hide the gap.
+   */
+  raiseToFloor(effects: { raised(slot: Slot, to: number): void }): void {
+    if ((this.summary.getInt32(this.summaryAt + FLAGS, true) & AWAITS_FLOOR) === 0) return;
+    const floor = this.floor!();
+    if (floor === undefined) return;
+    this.setSummaryFlag(AWAITS_FLOOR, false);
+    if (floor <= this.counter + 1) return;
+    this.counter++;
+    effects.raised(this, floor);
+    this.skipped = floor - this.counter;
+    this.counter = floor;
   }
 
   /** Records whether the slot has had no effect since its last checkpoint began. */

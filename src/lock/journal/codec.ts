@@ -9,6 +9,9 @@ import { copyWords } from '../../platform/byte-ranges.ts';
 
 /** A varint has 7 bits per byte, so 2^53 − 1 takes 8 bytes. */
 const VARINT_BYTES_MAX = 8;
+/** The values of a varint's first four bytes. */
+const LOW_RANGE = 2 ** 28;
+const LOW_BITS = LOW_RANGE - 1;
 
 /** The bytes of a journal or checkpoint break the grammar or contradict the state. */
 export class JournalError extends Error {
@@ -32,9 +35,18 @@ export function putVarint(view: DataView, at: number, value: number): number {
   return to + 1;
 }
 
+/** Every effect has a number of eight bytes, so this writes four at a time, with integer arithmetic. */
 function putLargeVarint(view: DataView, at: number, value: number): number {
-  view.setUint8(at, (value % 128) | 0x80);
-  return putVarint(view, at + 1, Math.floor(value / 128));
+  view.setInt32(at, spread(value & LOW_BITS) | 0x8080_8080, true);
+  const high = (value * (1 / LOW_RANGE)) | 0;
+  if (high < 1 << 21) return putVarint(view, at + 4, high);
+  view.setInt32(at + 4, spread(high) | 0x80_8080, true);
+  return at + VARINT_BYTES_MAX;
+}
+
+/** Puts 28 bits into the low seven bits of four bytes. */
+function spread(bits: number): number {
+  return (bits & 0x7f) | ((bits << 1) & 0x7f00) | ((bits << 2) & 0x7f_0000) | ((bits << 3) & 0x7f00_0000);
 }
 
 /** Appends to `bytes`. The caller must make it large enough. */
@@ -108,14 +120,21 @@ export class ByteReader {
   /** Reads an integer from `min` to `max`. It must be encoded with the fewest possible bytes. */
   varint(what: string, min: number, max: number): number {
     const { bytes, at } = this;
-    // Nearly all varints have at most four bytes.
-    if (at + 4 > this.end) return this.anyVarint(what, min, max);
+    if (at + VARINT_BYTES_MAX > this.end) return this.anyVarint(what, min, max);
     let last = bytes[at];
     let value = last & 0x7f;
     let length = 1;
     for (; last >= 0x80 && length < 4; length++) {
       last = bytes[at + length];
       value |= (last & 0x7f) << (7 * length);
+    }
+    if (last >= 0x80) {
+      let high = 0;
+      for (; last >= 0x80 && length < VARINT_BYTES_MAX; length++) {
+        last = bytes[at + length];
+        high |= (last & 0x7f) << (7 * (length - 4));
+      }
+      value += high * LOW_RANGE;
     }
     if (last >= 0x80 || last === 0 || value < min || value > max) return this.anyVarint(what, min, max);
     this.at = at + length;

@@ -65,6 +65,7 @@ export interface StubDescription {
 export type EffectDescription = { readonly slot: number; readonly number: number } & (
   | ({ readonly effect: 'granted'; readonly fencingToken: number } & ClaimDescription)
   | ({ readonly effect: 'queued' } & ClaimDescription)
+  | { readonly effect: 'raised'; readonly to: number }
   | ({ readonly effect: 'opened' } & StubDescription)
   | ({ readonly fencingToken: number; readonly hash: string } & (
       | { readonly effect: 'renewed'; readonly ttlMs: number; readonly metadata?: string }
@@ -124,6 +125,7 @@ function describeEffect(effect: Effect): EffectDescription {
     return { ...where, effect: 'granted', fencingToken, ...describeClaim(effect) };
   if (kind === EffectKind.queued) return { ...where, effect: 'queued', ...describeClaim(effect) };
   if (kind === EffectKind.opened) return { ...where, effect: 'opened', ...describeStub(effect) };
+  if (kind === EffectKind.raised) return { ...where, effect: 'raised', to: effect.counter };
   const meant = { fencingToken, hash: hex(effect.hash) };
   switch (kind) {
     case EffectKind.renewed:

@@ -17,6 +17,7 @@
  *   joined    := meant slot:varint                          a slot of a session
  *   downgraded := meant                                     an exclusive claim becomes shared
  *   adopted   := meant ttlMs:varint tokenLength:u8 token    a claim gets another token
+ *   raised    := to:varint                                  the next effect has the number to + 1
  *   meant     := hash:u32 back:varint
  *
  * An effect states the result of a decision, not the request. So a replay needs none of
@@ -63,6 +64,7 @@ export const EffectKind = {
   /** Readers of format 1 of claims reject this kind. */
   downgraded: 12,
   adopted: 13,
+  raised: 14,
 } as const;
 
 export const ClearedFlag = {
@@ -78,14 +80,15 @@ const JOINED_ACTIVE = 0x10;
 export const SLOT_MAX = 0xffff;
 const KIND_BITS = 0x0f;
 const HEAD_BYTES_MAX = 1 + 3 + 8;
+const RAISED_BYTES_MAX = HEAD_BYTES_MAX + 8;
 const EFFECT_ONE_MAX = HEAD_BYTES_MAX + CLAIM_BYTES_MAX;
 
 /** The maximum size of the effect for a waiter that is granted or leaves, or for a claim that expires. */
 export const SHORT_EFFECT_BYTES_MAX = HEAD_BYTES_MAX + 4 + 8;
 export const JOINED_BYTES_MAX = SHORT_EFFECT_BYTES_MAX + 3;
 
-/** The most bytes that one op appends itself: the stub of a session, the stub of a batch, and a claim. */
-export const OWN_BYTES_MAX = EFFECT_ONE_MAX + 2 * (HEAD_BYTES_MAX + STUB_BYTES_MAX);
+/** The most bytes that one op appends itself: a jump, the stub of a session, the stub of a batch, and a claim. */
+export const OWN_BYTES_MAX = RAISED_BYTES_MAX + EFFECT_ONE_MAX + 2 * (HEAD_BYTES_MAX + STUB_BYTES_MAX);
 
 /**
  * The space that one op needs: its own effects, and the ends of an expired claim,
@@ -180,6 +183,13 @@ export class EffectWriter extends ByteWriter {
   }
 
   // The effects below take the slot's counter as their number.
+
+  /** The counter jumps to `to`. */
+  raised(slot: Slot, to: number): void {
+    this.trail?.raised(slot, to);
+    this.begin(EffectKind.raised, slot, slot.counter, RAISED_BYTES_MAX);
+    this.varint(to);
+  }
 
   /** Writes the row's TTL, and its metadata if that was replaced. */
   renewed(slot: Slot, row: number, withMetadata: boolean): void {
@@ -314,8 +324,10 @@ export class Effect extends ClaimRecord {
   end = 0;
   kind = 0;
   slot = 0;
-  /** The number of the effect in its slot: from 1, without gaps. */
+  /** The number of the effect in its slot: one more than the counter before it. */
   number = 0;
+  /** The slot's counter after the effect: `number`, except after `raised`. */
+  counter = 0;
   /** For `ended`, `withdrawn` and `closed`, else 0. */
   reason = 0;
   /** For `cleared`: ClearedFlag. The text of the reason is in `metadata`. */
@@ -362,8 +374,13 @@ function readEffect(): void {
   effect.kind = head & KIND_BITS;
   effect.slot = reader.varint('slot', 0, SLOT_MAX);
   effect.number = reader.varint('number', 1, Number.MAX_SAFE_INTEGER);
+  effect.counter = effect.number;
   effect.reason = 0;
   switch (effect.kind) {
+    case EffectKind.raised:
+      rejectFlags(flags, headAt);
+      effect.counter = reader.varint('to', effect.number + 1, LIMITS.tokenFloorMax);
+      return;
     case EffectKind.granted:
     case EffectKind.queued:
       effect.fencingToken = effect.number;

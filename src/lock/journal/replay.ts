@@ -1,6 +1,6 @@
 /**
  * Rebuilds a slot's state from journal entries. The effects of a slot are numbered
- * without gaps. So each is applied exactly once, even if entries are replayed several
+ * without gaps, and a jump is an effect too. So each is applied exactly once, even if entries are replayed several
  * times or from an older position.
  */
 import { LIMITS, ttlPadMs } from '../../platform/limits.ts';
@@ -76,7 +76,7 @@ export function replayEntry(
     if (contradiction !== '') {
       throw new JournalError(`effect ${effect.number} of slot ${effect.slot} ${contradiction}`, at);
     }
-    slot.counter = effect.number;
+    slot.counter = effect.counter;
     applied++;
   });
   return { applied, early };
@@ -115,6 +115,8 @@ function startTime({ claims }: Slot, row: number, now: number): void {
 /** Applies an effect. Returns the contradiction, '' = none. */
 function applyEffect(slot: Slot, effect: Effect, now: number): string {
   switch (effect.kind) {
+    case EffectKind.raised:
+      return '';
     case EffectKind.granted:
       return contradictionOf(loadRow(slot, effect, RowKind.claim));
     case EffectKind.queued:

@@ -197,6 +197,15 @@ export class TrailWriter {
     this.sealIfFull();
   }
 
+  raised(slot: Slot, to: number): void {
+    const { out } = this;
+    out.u8(TrailKind.raised);
+    out.varint(slot.number);
+    out.varint(slot.counter);
+    out.varint(to);
+    this.sealIfFull();
+  }
+
   private writeEach(
     slot: Slot,
     rows: readonly number[],

@@ -36,6 +36,8 @@ export const TrailKind = {
   sessionOpened: 8,
   sessionEnded: 9,
   downgraded: 10,
+  /** The slot's counter jumps. It has no event, and its body is `to:varint`. */
+  raised: 11,
 } as const;
 export type TrailKind = (typeof TrailKind)[keyof typeof TrailKind];
 
@@ -85,6 +87,8 @@ export class TrailRecord {
   kind: TrailKind = TrailKind.none;
   slot = 0;
   number = 0;
+  /** The slot's counter after the record's effect: `number`, except after a jump. */
+  counter = 0;
   isUnfinished = false;
   /** For a waiter: its number in the queue. */
   fencingToken = 0;
@@ -142,11 +146,13 @@ function readRecord(clock: number): void {
   const headAt = reader.at;
   const head = reader.u8();
   record.kind = (head & TrailFlag.kind) as TrailKind;
-  if (record.kind > TrailKind.downgraded || head > 0x7f) reader.fail('unknown kind of record', headAt);
+  if (record.kind > TrailKind.raised || head > 0x7f) reader.fail('unknown kind of record', headAt);
   record.isUnfinished = (head & TrailFlag.unfinished) !== 0;
   record.slot = reader.varint('slot', 0, SLOT_MAX);
   record.number = reader.varint('number', 1, Number.MAX_SAFE_INTEGER);
-  if (record.kind !== TrailKind.none) readBody(head, clock);
+  const isRaised = record.kind === TrailKind.raised;
+  record.counter = isRaised ? reader.varint('to', record.number + 1, LIMITS.tokenFloorMax) : record.number;
+  if (record.kind !== TrailKind.none && !isRaised) readBody(head, clock);
 }
 
 function readBody(head: number, clock: number): void {

@@ -16,7 +16,7 @@ export interface DecidedEntry {
   readonly oldRows: Uint8Array | undefined;
 }
 
-type Step = Pick<Effect, 'kind' | 'number' | 'hash' | 'fencingToken' | 'reason'>;
+type Step = Pick<Effect, 'kind' | 'number' | 'counter' | 'hash' | 'fencingToken' | 'reason'>;
 
 interface SlotLog {
   readonly steps: Step[];
@@ -34,10 +34,15 @@ export class UndoLog {
   /** @param entries oldest first, up to the last effect that was decided */
   constructor(entries: readonly DecidedEntry[]) {
     for (const { effects, oldRows } of entries) {
-      readEffects(effects, 0, effects.length, ({ slot, kind, number, hash, fencingToken, reason }) => {
-        if (!this.logs.has(slot)) this.logs.set(slot, { steps: [], oldRows: new Map() });
-        this.logs.get(slot)!.steps.push({ kind, number, hash, fencingToken, reason });
-      });
+      readEffects(
+        effects,
+        0,
+        effects.length,
+        ({ slot, kind, number, counter, hash, fencingToken, reason }) => {
+          if (!this.logs.has(slot)) this.logs.set(slot, { steps: [], oldRows: new Map() });
+          this.logs.get(slot)!.steps.push({ kind, number, counter, hash, fencingToken, reason });
+        },
+      );
       if (oldRows === undefined) continue;
       readEffects(oldRows, 0, oldRows.length, (row) => {
         const states = this.logs.get(row.slot)!.oldRows;
@@ -54,8 +59,8 @@ export class UndoLog {
     for (const step of log.steps.toReversed()) {
       // The slot has left and returned since, so it was loaded with this effect.
       if (step.number <= slot.servedFrom) break;
-      if (step.number !== slot.counter || !undoStep(slot, step, log)) return false;
-      slot.counter--;
+      if (step.counter !== slot.counter || !undoStep(slot, step, log)) return false;
+      slot.counter = step.number - 1;
     }
     if (slot.hasExtras) restoreOrder(slot);
     return true;
@@ -64,6 +69,7 @@ export class UndoLog {
 
 function undoStep(slot: Slot, step: Step, { oldRows }: SlotLog): boolean {
   const { kind, number, hash, fencingToken, reason } = step;
+  if (kind === EffectKind.raised) return true;
   const row = slot.findFenced(hash | 0, kind === EffectKind.promoted ? number : fencingToken);
   switch (kind) {
     case EffectKind.opened:

@@ -30,4 +30,6 @@ export const SummaryFlag = {
   EXTRAS: 1,
   /** No effect since the last checkpoint, so the next effect has to queue the slot for another. */
   CLEAN: 2,
+  /** The counter has not been raised to its floor since the slot was loaded. */
+  AWAITS_FLOOR: 4,
 } as const;

@@ -14,6 +14,7 @@ export interface SlotLoad {
   readonly held: number;
   readonly waiting: number;
   /** The number of changes that the slot has ever had. */
+  /** Rises by one with each change, as long as the slot has the same owner. */
   readonly counter: number;
   /** Size of a checkpoint. */
   readonly bytes: number;

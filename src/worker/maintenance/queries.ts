@@ -40,7 +40,8 @@ export class Queries {
 
   private loads(): Uint8Array {
     const loads = Array.from(this.shard.ownedSlots.values(), ({ slot }) => {
-      const { number, counter, sizeBytes, claims } = slot;
+      const { number, sizeBytes, claims } = slot;
+      const counter = slot.counter - slot.servedFrom - slot.skipped;
       return { slot: number, held: claims.held, waiting: claims.waiting, counter, bytes: sizeBytes };
     });
     return encodeLoads(loads);

@@ -46,6 +46,7 @@ export type JournalEffect = Numbered &
     | { readonly kind: 'promoted' }
     | { readonly kind: 'confirmed' }
     | { readonly kind: 'downgraded' }
+    | { readonly kind: 'raised'; readonly to: number }
     | { readonly kind: 'adopted'; readonly ttlMs: number; readonly token: string }
     | {
         readonly kind: 'cleared';
@@ -86,6 +87,7 @@ const KINDS = [
   'joined',
   'downgraded',
   'adopted',
+  'raised',
 ] as const;
 const RECORDS = ['', 'claim', 'ended', 'sum', 'left', 'waiter', 'stub', 'delay', 'joined', 'keyed'] as const;
 const FLAG = [0x10, 0x20, 0x40, 0x80] as const;
@@ -146,6 +148,8 @@ class Reader {
         return { kind, slot, number, of: number, ...this.row(head, number) };
       case 'opened':
         return { kind, slot, number, of: number, ...this.stub(head) };
+      case 'raised':
+        return { kind, slot, number, of: number, hash: 0, to: this.varint() };
       case '':
       case undefined:
         throw new Error(`an effect of kind ${head & 0x0f}`);

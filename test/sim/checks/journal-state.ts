@@ -150,6 +150,8 @@ export class JournalState {
         this.openStubs.set(key, { of: `${effect.name} in slot ${slot}`, closedAt: Infinity });
         this.stubs.push(this.openStubs.get(key)!);
         return;
+      case 'raised':
+        return;
       case 'closed':
         return this.closed(effect, by);
       case 'confirmed':

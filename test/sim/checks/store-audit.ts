@@ -333,7 +333,7 @@ class StoreAudit {
     if (number !== last + 1 && !isRaised) {
       this.violate('durability', applied, `slot ${slot}: effect ${number} of term ${term} follows ${last}`);
     }
-    this.counters.set(slot, number);
+    this.counters.set(slot, effect.kind === 'raised' ? effect.to : number);
     if (effect.kind === 'granted') this.slotOfName.set(effect.name, slot);
     this.locks.apply(effect, { at: applied.at, term, since });
   }

@@ -13,6 +13,9 @@ import type { Random } from '../../../harness/random.ts';
 /** The `by` of the writes that raise the counters of slots. */
 export const AGEING = 'ageing';
 
+/** A lower counter would jump to the clock, over the overflow of its low 32 bits. */
+const ABOVE_CLOCK = 2 ** 52;
+
 /** Returns an integer that is up to `distance` below 2^31 or 2^32. */
 function nearOverflow(random: Random, distance: number): number {
   return random.pick([2 ** 31, 2 ** 32]) - 1 - random.below(distance);
@@ -30,7 +33,7 @@ export function ageStore(store: ModelStore, slots: readonly number[], random: Ra
   const position = { term: random.hex(8), seq: 0 };
   for (const slot of slots) {
     if (store.get(slotKey(slot)) === undefined) continue;
-    const chunk = encodeEmptyCheckpoint(slot, nearOverflow(random, 50));
+    const chunk = encodeEmptyCheckpoint(slot, ABOVE_CLOCK + nearOverflow(random, 50));
     const record = { ...NEW_SLOT, checkpoint: { ...position, chunks: 1, bytes: chunk.length } };
     const changes = [
       { put: checkpointKey(slot, position, 0), value: chunk },

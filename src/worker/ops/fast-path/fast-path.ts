@@ -80,7 +80,7 @@ const { HAS_MORE, HAS_ADDRESS, KIND_BITS } = RecordBits;
 const { COUNTER, CHANGED_IN, SERVED_FROM, TEXT_BYTES, COUNT, HELD, TABLE, UNCOUNTED_UP_TO, SUMMARY_BYTES } =
   SummaryField;
 const { FLAGS: SLOT_FLAGS } = SummaryField;
-const { EXTRAS, CLEAN } = SummaryFlag;
+const { EXTRAS, CLEAN, AWAITS_FLOOR } = SummaryFlag;
 const { acquire: ACQUIRE, renew: RENEW, release: RELEASE, get: GET } = Kind;
 const { events: EVENTS, forwarded: FORWARDED, madeToken: MADE_TOKEN } = OpFlag;
 const {
@@ -356,11 +356,12 @@ export class FastPath {
   private nextNumber(slot: number): number {
     const { summaries } = this;
     const summary = slot * SUMMARY_BYTES;
+    const flags = summaries.getInt32(summary + SLOT_FLAGS, true);
+    if (flags & AWAITS_FLOOR) this.served.owned[slot]!.slot.raiseToFloor(this.round.effects);
     const number = summaries.getFloat64(summary + COUNTER, true) + 1;
     summaries.setFloat64(summary + COUNTER, number, true);
     summaries.setFloat64(summary + CHANGED_IN, this.roundNumber, true);
-    if (summaries.getInt32(summary + SLOT_FLAGS, true) & CLEAN)
-      this.rounds.slotChanged(this.served.owned[slot]!);
+    if (flags & CLEAN) this.rounds.slotChanged(this.served.owned[slot]!);
     return number;
   }
 

@@ -4,13 +4,14 @@
  *   absent ──serve──► served ──freeze──► frozen ──forget──► absent
  *                       └───────────────────┴────dropTerm──► absent
  */
-import type { Slot } from '../../../lock/slot.ts';
+import type { Slot, TokenFloor } from '../../../lock/slot.ts';
 import type { ContractViolation } from '../../shard/contract.ts';
 import type { WorkerWith } from '../../shard/dependencies.ts';
 import type { OwnedSlot } from '../../term/owned-slot.ts';
 import type { ShardWith } from '../../term/shard-with.ts';
 import type { Expiry, RowExpirer } from './expiry.ts';
 import { NOT_SERVED, ServedSlots } from './served-slots.ts';
+import { clockFloor } from './token-floor.ts';
 import { TtlRestarts } from './ttl-restarts.ts';
 import { UsageCounter } from './usage-counter.ts';
 import { WideSessions } from './wide-sessions.ts';
@@ -20,7 +21,7 @@ export interface RegisteredShard
   isArriving(slot: number): boolean;
 }
 
-type Host = WorkerWith<'slots' | 'clock' | 'counters' | 'emit' | 'requestTimeoutMs'>;
+type Host = WorkerWith<'slots' | 'clock' | 'counters' | 'emit' | 'requestTimeoutMs' | 'upgrade'>;
 
 export class SlotRegistry {
   readonly served: ServedSlots;
@@ -34,6 +35,7 @@ export class SlotRegistry {
   private readonly dependencies: Host;
   private readonly shards: readonly RegisteredShard[];
   private readonly expiry: Expiry;
+  private readonly tokenFloor: TokenFloor;
   /** Slots given to other terms, until the last responses about them are sent. */
   private readonly frozen = new Map<number, { readonly owned: OwnedSlot; readonly shard: RegisteredShard }>();
   /** The oldest announcement of lost slots after which ops may still be sent back; 0: none. */
@@ -45,6 +47,7 @@ export class SlotRegistry {
     this.dependencies = dependencies;
     this.shards = shards;
     this.expiry = expiry;
+    this.tokenFloor = clockFloor(dependencies);
     this.served = new ServedSlots(dependencies.slots);
     this.restarts = new TtlRestarts(expiry, dependencies.counters);
     this.sessions = new WideSessions(this, expiry, dependencies.requestTimeoutMs);
@@ -90,6 +93,8 @@ export class SlotRegistry {
       const { slot } = owned;
       this.served.add(owned, shard.index, announcement);
       slot.servedFrom = slot.counter;
+      slot.skipped = 0;
+      slot.awaitFloor(this.tokenFloor);
       slot.arena.deadlines = this.sessions.deadlines;
       this.expiry.add(owned, shard);
       this.restarts.add(slot, now);
