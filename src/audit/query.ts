@@ -33,6 +33,8 @@ export interface Found {
   readonly events: readonly string[];
   /** Undefined on the last page. */
   readonly next: LogCursor | undefined;
+  /** For a lock: the number of the last effect of its slot that the log has. */
+  readonly revision?: number | undefined;
 }
 
 /** The log cannot respond with everything that was committed. The message says why; a retry may succeed. */

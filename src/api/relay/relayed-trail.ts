@@ -124,8 +124,8 @@ function oldestOf(sources: readonly Source[]): Source | undefined {
 
 /** A cursor is valid only in the log that it came from, so it gets that log's id. */
 async function pageOf(source: Source, query: Query): Promise<Found> {
-  const { events, next } = await source.queries.ask(query);
-  return { events, next: next && { ...next, log: idOf(source) } };
+  const { next, ...page } = await source.queries.ask(query);
+  return { ...page, next: next && { ...next, log: idOf(source) } };
 }
 
 function idOf({ address }: Source): number {

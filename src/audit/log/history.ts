@@ -76,6 +76,8 @@ export class History {
         .finally(() => this.waiting.delete(reject));
     });
     await this.write();
+    const { about } = query;
+    const revision = 'slot' in about ? this.log.revisionOf(about.slot) : undefined;
     const events: string[] = [];
     for (let { cursor } = query; ;) {
       const { events: more, next } = this.log.find(
@@ -83,9 +85,9 @@ export class History {
         startStep(),
       );
       events.push(...more);
-      if (next === undefined || events.length === query.limit) return { events, next };
+      if (next === undefined || events.length === query.limit) return { events, next, revision };
       await nextTurn();
-      if (this.isStopping || systemClock.now() > endAt) return { events, next };
+      if (this.isStopping || systemClock.now() > endAt) return { events, next, revision };
       cursor = next;
     }
   }

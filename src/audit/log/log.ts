@@ -198,6 +198,14 @@ export class AuditLog {
     return heads;
   }
 
+  /** Returns the number of the slot's last effect whose events are all written. */
+  revisionOf(slot: number): number {
+    const stored = this.db.get(headKey(slot));
+    if (stored === undefined) return 0;
+    const { number, unfinished } = decodeHead(stored);
+    return unfinished ? number - 1 : number;
+  }
+
   /** @param folder of embedded shards that are short of space. While they are, the log doesn't grow on their disk */
   leaveDiskTo(folder: string | undefined): void {
     if (folder !== this.shortage?.folder) this.shortage = folder === undefined ? undefined : { folder };

@@ -342,6 +342,11 @@ export const events = z.object({
   name: name.optional(),
   events: z.array(z.looseObject({ id: z.string(), time: z.string(), event: z.string() })),
   nextCursor: z.string().optional(),
+  revision: z
+    .int()
+    .min(0)
+    .optional()
+    .describe("Below the lock's revision if the log lacks the latest events of its slot"),
 });
 export const caller = z.looseObject({
   principal: z.string(),

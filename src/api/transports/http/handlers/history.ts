@@ -80,9 +80,10 @@ function respond(context: HistoryContext, exchange: Exchange, query: Query, memb
   );
 }
 
-function render({ events, next }: Found): string {
+function render({ events, next, revision }: Found): string {
   const cursor = next === undefined ? '' : `,"nextCursor":"${writeCursor(next)}"`;
-  return `"events":[${events.join(',')}]${cursor}`;
+  const reach = revision === undefined ? '' : `,"revision":${revision}`;
+  return `"events":[${events.join(',')}]${cursor}${reach}`;
 }
 
 function readRange(exchange: Exchange, given: ReadonlyMap<string, string>): Range {
