@@ -97,6 +97,13 @@ groups:
           summary: An owner was evicted as {{ $labels.cause }}
           description: It crashed, paused or lost its network, and others took over its slots. Their logs name it.
           runbook: docs/operating/alerts.md#holdfastevictions
+      - alert: HoldfastOutdatedProcess
+        expr: max by (job) (holdfast_outdated_processes) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: A process runs that is older than the previous release
+          description: It can't share a cluster with this version. Stop it. The logs of the other processes name it.
+          runbook: docs/operating/alerts.md#holdfastoutdatedprocess
       - alert: HoldfastStandbyBehind
         expr: holdfast_standby_lag_seconds > 10
         for: 5m

@@ -39,6 +39,7 @@ describe('the rule files', () => {
     'EtcdMemberDown',
     'HoldfastCutOff',
     'HoldfastEvictions',
+    'HoldfastOutdatedProcess',
     'HoldfastStandbyBehind',
     'HoldfastQueueing',
     'HoldfastAuditDropped',

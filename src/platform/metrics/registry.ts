@@ -64,6 +64,8 @@ export interface MetricsSources {
   readonly slots: number;
   /** How many slots have had no owner for longer than a failover takes. */
   readonly unownedSlots?: () => number;
+  /** `outdated` counts the running processes that are older than the previous release. */
+  readonly upgrade?: () => { readonly isFinal: boolean; readonly outdated: number };
   /** The places whose slots this process has yielded, and why it is cut off, if it is. */
   readonly health?: () => {
     readonly yielded: { readonly size: number };
@@ -349,6 +351,7 @@ export class Metrics {
     this.addLeaders();
     this.addShardFaults();
     this.addHealth();
+    this.addUpgrade();
     this.addEvictions();
     this.addStandby();
     const series =
@@ -417,6 +420,18 @@ export class Metrics {
       'holdfast_commits_resent_total',
       'Pipelined commits that failed and had to be sent again, usually because etcd reordered them.',
       [{ read: (worker, shard) => worker.commitsResent(shard) }],
+    );
+  }
+
+  private addUpgrade(): void {
+    const { upgrade = () => ({ isFinal: true, outdated: 0 }) } = this.sources;
+    this.addGauge('holdfast_upgrade_final', '1 once the previous release can no longer start.', () =>
+      Number(upgrade().isFinal),
+    );
+    this.addGauge(
+      'holdfast_outdated_processes',
+      'Running processes that are older than the previous release.',
+      () => upgrade().outdated,
     );
   }
 

@@ -27,7 +27,6 @@ export const FAULT_CODES = ['internal', 'shard_unavailable', 'overloaded', 'movi
 /** The error codes which mean that another client holds the lock. */
 export const HELD_CODES = ['lock_held', 'wait_timeout', 'mode_conflict', 'queue_full'];
 
-/** @param activity may come from version 0.2.0, which reports neither `latencies` nor `shards` */
 export function sampleOf(atMs: number, activity: Partial<Activity>): Sample {
   const { ops = {}, errors = {}, held = 0, waiters = 0, latencies = [], shards = [] } = activity;
   const buckets = (read: (bucket: number) => number): number[] =>

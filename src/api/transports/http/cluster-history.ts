@@ -3,7 +3,7 @@
  *
  * Each process records its own samples. This process fetches them only when a client asks, and keeps a copy.
  * So later queries transfer only new samples, and a process that dies while someone watches stays in the
- * charts. Version 0.2.0 records nothing: its current counters are sampled here, once per query.
+ * charts.
  *
  * Samples carry the monotonic time of their process, so the wall clocks of the processes may disagree.
  */
@@ -38,7 +38,6 @@ interface Known {
   readonly latest: Sample;
   /** When the last response was requested, on this process's clock. */
   readonly askedAt: number;
-  readonly keepsHistory: boolean;
 }
 
 /** The sum of all processes between two times. Counters hold increases, and gauges the values at the end. */
@@ -67,8 +66,8 @@ export class ClusterHistory {
       if (before !== undefined && before.askedAt > askedAt) continue;
       const log = before?.log ?? new SampleLog();
       const latest = sampleOf(report.atMs, report);
-      for (const sample of report.samples ?? [latest]) log.add(sample);
-      this.known.set(report.process, { log, latest, askedAt, keepsHistory: report.samples !== undefined });
+      for (const sample of report.samples ?? []) log.add(sample);
+      this.known.set(report.process, { log, latest, askedAt });
     }
     const departed = [...this.known].filter(([process]) => !living.has(process));
     departed.sort(([, a], [, b]) => b.askedAt - a.askedAt);
@@ -94,7 +93,8 @@ export class ClusterHistory {
       stepMs,
       boundsMs: DURATION_BOUNDS_MS,
       steps: steps.filter(({ from, to }) => to > from).map((step) => bodyOf(step, at)),
-      withoutHistory: [...this.known].flatMap(([process, known]) => (known.keepsHistory ? [] : [process])),
+      // The console of 0.11.0 reads this.
+      withoutHistory: [],
     };
   }
 }

@@ -44,13 +44,6 @@ class Process {
   }
 }
 
-class OldProcess extends Process {
-  override report(): ActivityReport {
-    const { process, atMs, ops = {}, held = 0 } = super.report();
-    return { process, atMs, ops, held };
-  }
-}
-
 /** The process that serves the console. */
 class Viewer {
   /** How many samples the last query transferred. */
@@ -131,16 +124,6 @@ describe('the history of a cluster', () => {
       history = viewer.query(HOUR, process);
     }
     expect(history?.steps[0].time).toBeGreaterThan(START + (49 - LIMITS.activityDepartedMax) * MINUTE);
-  });
-
-  test('counts a process of version 0.2.0 from the first query on', () => {
-    const [viewer, a, old] = [new Viewer(), new Process('a', 100), new OldProcess('old', 20)];
-    viewer.run(10 * MINUTE, a, old);
-    viewer.query(HOUR, a, old);
-    viewer.run(10 * MINUTE, a, old);
-    const history = viewer.query(HOUR, a, old);
-    expect(ratesAt(history, 9, 11, 20)).toEqual([100, 120, 120]);
-    expect(history).toMatchObject({ withoutHistory: ['old'] });
   });
 });
 

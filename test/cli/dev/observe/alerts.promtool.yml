@@ -136,6 +136,21 @@ tests:
               description: Requests for their locks wait until they time out, then fail with moving.
               runbook: docs/operating/alerts.md#holdfastslotswithoutowner
 
+  - name: a process that is too old
+    interval: 10s
+    input_series:
+      - { series: 'holdfast_outdated_processes{job="holdfast", instance="p0"}', values: '0x6 1x30' }
+    alert_rule_test:
+      - { alertname: HoldfastOutdatedProcess, eval_time: 1m, exp_alerts: [] }
+      - alertname: HoldfastOutdatedProcess
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { job: holdfast, severity: critical }
+            exp_annotations:
+              summary: A process runs that is older than the previous release
+              description: It can't share a cluster with this version. Stop it. The logs of the other processes name it.
+              runbook: docs/operating/alerts.md#holdfastoutdatedprocess
+
   - name: places
     interval: 10s
     input_series:
