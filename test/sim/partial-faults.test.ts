@@ -1,6 +1,7 @@
 /**
  * The availability that guarantees.md promises, with the default limits, for each partial fault and its healing.
- * The profile `partial` checks safety. HOLDFAST_SIM_SEEDS sets the number of runs of each fault.
+ * The profile `partial` checks safety. HOLDFAST_SIM_SEEDS sets the number of runs of each fault, and
+ * HOLDFAST_SIM_FROM the first seed.
  */
 import { env } from 'node:process';
 import { describe, expect, it } from 'vitest';
@@ -14,16 +15,21 @@ import type { ClientConnection } from './actors/client-connection.ts';
 import { newClient } from './actors/load.ts';
 import { History } from './checks/history.ts';
 import { beginCalm, type Cluster } from './cluster.ts';
-import { beginPartialFault, PARTIAL_FAULT_NAMES } from './partial-faults.ts';
+import { beginPartialFault, PARTIAL_FAULT_NAMES, type PartialFaultName } from './partial-faults.ts';
 import type { SimProcess } from './process.ts';
 import { CALM } from './world/model-connection.ts';
 import type { ModelStore } from './world/model-store.ts';
 import { Random } from '../../harness/random.ts';
 
-const SEEDS = Array.from({ length: Number(env.HOLDFAST_SIM_SEEDS ?? 1) }, (_, i) => i);
+const FIRST_SEED = Number(env.HOLDFAST_SIM_FROM ?? 0);
+const SEEDS = Array.from({ length: Number(env.HOLDFAST_SIM_SEEDS ?? 1) }, (_, i) => FIRST_SEED + i);
 const NORMAL_AGAIN_MS = 5_000;
 const PROMPT_MS = 500;
 const EVERY_MS = 100;
+
+/** Chance decides how soon random loss shows, so the manual promises no time for it. */
+const LOSSES = PARTIAL_FAULT_NAMES.filter((name) => name.includes('loses packets'));
+const CLEAN_FAULTS = PARTIAL_FAULT_NAMES.filter((name) => !LOSSES.includes(name));
 
 const isReady = ({ front }: SimProcess): boolean => front.core.cluster.readiness().ready;
 const ownsSlots = ({ front }: SimProcess): boolean => front.core.routing.ownedCount > 0;
@@ -34,6 +40,9 @@ class Load {
   readonly acquires: { readonly machine: number; readonly sentAt: number; tookMs: number }[] = [];
   /** The processes that were unready or without slots at some time. */
   readonly disturbed = new Set<number>();
+  /** How often a process was seen to lose all its slots. */
+  emptyings = 0;
+  private readonly empty = new Set<number>();
   private readonly client: Client;
   private readonly connections: readonly ClientConnection[];
 
@@ -55,12 +64,26 @@ class Load {
     return changes.filter(({ key }) => key.startsWith(EVICTED_PREFIX)).length;
   }
 
+  /** When the last acquire was sent that was slow or failed. */
+  get lastSlowAt(): number {
+    return this.acquires.findLast(({ tookMs }) => tookMs > PROMPT_MS)?.sentAt ?? -Infinity;
+  }
+
+  get areAllServing(): boolean {
+    return this.cluster.processes.every((process) => isReady(process) && ownsSlots(process));
+  }
+
   async run(ms: number): Promise<void> {
     const { scheduler, processes, violations } = this.cluster;
     for (let passed = 0; passed < ms; passed += EVERY_MS) {
       for (const process of processes) {
         if (isReady(process)) this.acquire(process);
         if (!isReady(process) || !ownsSlots(process)) this.disturbed.add(process.machine);
+        if (ownsSlots(process)) this.empty.delete(process.machine);
+        else if (!this.empty.has(process.machine)) {
+          this.empty.add(process.machine);
+          this.emptyings++;
+        }
       }
       await scheduler.run(scheduler.now + EVERY_MS, Infinity);
     }
@@ -152,24 +175,50 @@ describe.each(SEEDS)('seed %i, a process that has lost an empty shard', (seed) =
   });
 });
 
+async function expectStaysOut(name: PartialFaultName, seed: number): Promise<void> {
+  const load = await Load.begin(seed);
+  const heal = beginPartialFault(load.cluster, name, seed % 3);
+  await load.run(16_000);
+  expect(load.areAllServing).toBe(false);
+  heal();
+  await load.run(16_000);
+  expect([load.emptyings, load.disturbed.size, load.areAllServing]).toEqual([1, 1, true]);
+}
+
+it.each([3, 6])('a machine whose few calls to etcd get through by chance stays out, with seed %i', (seed) =>
+  expectStaysOut('it loses packets of etcd', seed),
+);
+
+it.each(LOSSES)('acquires are usually normal again within 5 s if %s', async (name) => {
+  const times: number[] = [];
+  for (let seed = FIRST_SEED; times.length < 9; seed++) {
+    const load = await Load.begin(seed);
+    const faultAt = load.cluster.scheduler.now;
+    beginPartialFault(load.cluster, name, seed % 3);
+    await load.run(8_000);
+    await load.cluster.scheduler.run(load.cluster.scheduler.now + PROMPT_MS, Infinity);
+    times.push(load.lastSlowAt - faultAt);
+  }
+  expect(times.filter((ms) => ms >= NORMAL_AGAIN_MS).length).toBeLessThanOrEqual(3);
+});
+
 describe.each(SEEDS)('seed %i', (seed) => {
-  it.each(PARTIAL_FAULT_NAMES)(
-    'acquires are normal again within 5 s if a machine half fails: %s',
-    async (name) => {
-      const load = await Load.begin(seed);
-      const { cluster } = load;
-      const faultAt = cluster.scheduler.now;
-      const heal = beginPartialFault(cluster, name, seed % 3);
-      await load.run(12_000);
-      heal();
-      await load.run(14_000);
-      const slow = load.acquires.filter(({ tookMs }) => tookMs > PROMPT_MS);
-      expect(slow.length).toBeGreaterThan(0);
-      expect(slow.at(-1)!.sentAt - faultAt).toBeLessThan(NORMAL_AGAIN_MS);
-      expect(load.disturbed.size).toBe(1);
-      expect(cluster.processes.map((process) => isReady(process) && ownsSlots(process))).not.toContain(false);
-      if (name === 'one link is broken') expect(load.evictions).toBe(0);
-    },
+  it.each(CLEAN_FAULTS)('acquires are normal again within 5 s if a machine half fails: %s', async (name) => {
+    const load = await Load.begin(seed);
+    const { cluster } = load;
+    const faultAt = cluster.scheduler.now;
+    const heal = beginPartialFault(cluster, name, seed % 3);
+    await load.run(12_000);
+    heal();
+    await load.run(14_000);
+    expect(load.lastSlowAt).toBeGreaterThan(-Infinity);
+    expect(load.lastSlowAt - faultAt).toBeLessThan(NORMAL_AGAIN_MS);
+    expect([load.disturbed.size, load.areAllServing]).toEqual([1, true]);
+    if (name === 'one link is broken') expect(load.evictions).toBe(0);
+  });
+
+  it.each(LOSSES)('a machine that has lost its slots stays out for as long as %s', (name) =>
+    expectStaysOut(name, seed),
   );
 
   it.each([400, 1_200])(

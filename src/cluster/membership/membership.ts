@@ -99,7 +99,7 @@ export class Membership {
       cutOff: this.judgeForwarding(evidence, sample, stepMs) ?? cutOff,
       suspects: this.isGateway ? ALL_WELL.suspects : this.judgePeers(evidence, stepMs),
       unreachable: unreachable.map(({ member }) => member.id),
-      probes: shardsToProbe(evidence, sample),
+      probes: shardsToProbe(evidence, sample, this.places),
       report,
     };
   }
@@ -167,7 +167,10 @@ export class Membership {
         lostShard(evidence, names, standing.fault?.cutsOff === true) ??
         links ??
         separatedFromPlace(evidence, place);
-      standing.sample(stepMs, fault, this.report.lagMs, !evidence.peers.some(serves));
+      // Without slots, a process makes too few calls for packet loss to show as a fault. So it needs prompt probes.
+      const isInDoubt =
+        standing.fault?.isOfShard && names.some((name) => !this.report.promptShards.includes(name));
+      standing.sample(stepMs, fault, this.report.lagMs, !evidence.peers.some(serves), isInDoubt);
       if (standing.fault === undefined) continue;
       yielded.set(place, standing.fault.reason);
       // Clients are sent away only if their region has a better process for them.
@@ -206,12 +209,19 @@ export class Membership {
 }
 
 /** An idle process has no other way to tell whether a shard works. */
-function shardsToProbe(evidence: Evidence, { shards }: Sample): string[] {
+function shardsToProbe(
+  evidence: Evidence,
+  { shards }: Sample,
+  places: ReadonlyMap<Place, Standing>,
+): string[] {
   const { self, near } = evidence;
   if (near.length === 0) return [];
   const troubled = near.filter(({ report }) => report !== undefined && report.shards.size > 0);
   const askers = troubled.length > 0 && evidence.probers.includes(self) ? [self, ...troubled] : [self];
   return shards
-    .map(({ name }) => name)
-    .filter((name) => askers.some(({ report }) => report!.shards.has(name)));
+    .filter(
+      ({ name, place }) =>
+        places.get(place)?.fault?.isOfShard ?? askers.some(({ report }) => report!.shards.has(name)),
+    )
+    .map(({ name }) => name);
 }

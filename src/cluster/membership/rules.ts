@@ -17,6 +17,8 @@ export interface Fault {
   readonly cutsOff: boolean;
   /** How long the fault must last before the process acts on it. */
   readonly afterMs: number;
+  /** The process must probe its shards to learn that the fault is over. */
+  readonly isOfShard?: true;
 }
 
 /** A reason to evict a peer that may be running. */
@@ -94,7 +96,7 @@ export function lostShard(
   );
   if (lost === undefined) return undefined;
   const reason = `this process cannot reach shard ${lost}, which responds to other processes`;
-  return { reason, cutsOff: true, afterMs: evidence.times.graceMs };
+  return { reason, cutsOff: true, afterMs: evidence.times.graceMs, isOfShard: true };
 }
 
 /** A process that reaches no shard and no peer must not return as soon as the first of them responds. */

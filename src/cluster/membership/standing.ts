@@ -26,8 +26,15 @@ export class Standing {
   /**
    * @param lagMs the longest recent stall of this process, for which its peers may still blame it
    * @param isNeeded skips the recovery time, because no other process can do the work
+   * @param isInDoubt extends the recovery time to its maximum
    */
-  sample(stepMs: number, fault: Fault | undefined, lagMs: number, isNeeded: boolean): void {
+  sample(
+    stepMs: number,
+    fault: Fault | undefined,
+    lagMs: number,
+    isNeeded: boolean,
+    isInDoubt = false,
+  ): void {
     const afterMs = fault && (fault.afterMs === 0 ? 0 : fault.afterMs + lagMs);
     const hasLasted = this.onset.sample(stepMs, afterMs);
     if (hasLasted && this.fault === undefined) {
@@ -36,6 +43,7 @@ export class Standing {
     }
     if (hasLasted && (fault!.cutsOff || !this.fault?.cutsOff)) this.fault = fault;
     this.healthyMs = fault !== undefined && this.fault !== undefined ? 0 : this.healthyMs + stepMs;
-    if (fault === undefined && (isNeeded || this.healthyMs >= this.recoveryMs)) this.fault = undefined;
+    const recoveryMs = isInDoubt ? LIMITS.probationMsMax : this.recoveryMs;
+    if (fault === undefined && (isNeeded || this.healthyMs >= recoveryMs)) this.fault = undefined;
   }
 }
