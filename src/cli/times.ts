@@ -2,7 +2,7 @@
  * How every command reads a time. One with a zone is exact, one without is in this machine's zone, and a day alone
  * begins at midnight UTC, like the days of the audit archive and the keys file.
  */
-import { readIsoTime } from '../platform/iso-time.ts';
+import { readIsoTime } from '../platform/config/schema.ts';
 import { quoted } from './client/text.ts';
 import { CommandError, Exit } from './exit.ts';
 

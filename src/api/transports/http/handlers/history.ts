@@ -12,7 +12,7 @@ import {
   NoAuditLog,
   type Query,
 } from '../../../../audit/query.ts';
-import { readIsoTime } from '../../../../platform/iso-time.ts';
+import { readIsoTime } from '../../../../platform/config/schema.ts';
 import { LIMITS } from '../../../../platform/limits.ts';
 import { checkName } from '../../../../protocol/field-checks.ts';
 import type { Routing } from '../../../../cluster/routing/routing.ts';
