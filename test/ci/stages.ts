@@ -175,7 +175,7 @@ export const STAGES: readonly Stage[] = [
     name: 'kafka',
     level: 'full',
     purpose: 'publishers and sinks through faults of a real broker',
-    paths: ['audit/live/kafka.audit', 'audit/live/sinks.audit'],
+    paths: ['audit/live/kafka.audit', 'audit/live/sinks.audit', 'stored-publisher.audit'],
     workers: 1,
   },
   {
