@@ -16,30 +16,10 @@ import { cached } from '../../src/cli/dev/programs/sources.ts';
 import { ROOT } from './holdfast.ts';
 import { serverRuntime } from './runtime.ts';
 
-/** The released commits, oldest first. */
-export const RELEASES = [
-  '97bb1a7',
-  '97d1ec6',
-  'b1265511',
-  '71d64cba',
-  'd6d2a892',
-  'ab66955d',
-  '46e1a7cf',
-  '80fe6630',
-  '4ec4a3ea',
-  '0484ae68',
-  'd107e604',
-  'd5c505cb',
-];
-export const LATEST_RELEASE = RELEASES.at(-1)!;
-export const RELEASES_TO_RUN = [LATEST_RELEASE];
+/** 0.11.0, the only release that tests build. test/e2e/releases/stored has what earlier ones stored. */
+export const LATEST_RELEASE = 'd5c505cb';
 
 const ARCHIVE_BYTES_MAX = 256 * 1024 * 1024;
-
-/** Returns those of `RELEASES_TO_RUN` that are `first` or later. */
-export function releasesToRunSince(first: string): string[] {
-  return RELEASES.slice(RELEASES.indexOf(first)).filter((release) => RELEASES_TO_RUN.includes(release));
-}
 
 /** Finds the release or other commit, or builds it. `path` is the folder with its dist/. */
 export function provideRelease(release: string): Promise<Binary> {
