@@ -40,7 +40,7 @@ const (
 	renewalJitter = 0.1
 	// The pending TTLs of so many recent claims are remembered, besides those of held locks.
 	pendingTokensMax = 10_000
-	// So many locks of a session are verified after one keep-alive, if they get no events.
+	// verifiesMax limits the open requests with which a session checks whether its locks were forced out.
 	verifiesMax = 100
 )
 

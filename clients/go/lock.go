@@ -1,7 +1,6 @@
 package holdfast
 
 import (
-	"container/list"
 	"context"
 	"fmt"
 	"sync/atomic"
@@ -37,10 +36,10 @@ type Lock struct {
 	ended          string    // the reason; empty while the lock is held
 	isStopped      bool      // it is no longer renewed. After Close, that can come later than ended
 	isReleaseSent  bool
-	members        *members      // nil unless this is a session
-	followsSession bool          // it has its session's deadline
-	inSession      *list.Element // in one of its session's two lists
-	inGroup        *groupMember  // nil unless it belongs to a group
+	members        *members     // nil unless this is a session
+	followsSession bool         // it has its session's deadline
+	isSuspect      bool         // it waits to be verified
+	inGroup        *groupMember // nil unless it belongs to a group
 }
 
 // Name returns the name of the lock.

@@ -3,44 +3,52 @@ package holdfast
 // The locks of a session. The methods need the connection's mutex.
 
 import (
-	"container/list"
 	"log/slog"
 	"time"
 )
 
+// allForced in the list of a keep-alive says that there were too many to list.
+const allForced = 0
+
 // members are the held locks of a session. Once a keep-alive has renewed a lock, it has the session's
 // deadline, so later keep-alives and ticks don't visit it.
 type members struct {
+	all    map[*Lock]bool // true if its events go to an earlier socket
 	recent map[*Lock]bool // those that still have a deadline of their own
-	// The event of a forced release goes to the socket that acquired the lock, and a keep-alive succeeds
-	// without that lock. So the locks of earlier sockets are verified in turn. Each lock is in one list.
-	withEvents, toVerify list.List
+
+	// The fencing tokens that the last keep-alive has listed as forced out. Other locks may have the same.
+	forced map[uint64]bool
+	// The locks to verify: now, and after the next keep-alive, because the last try has failed.
+	suspects, unverified []*Lock
+	openVerifies         int
 
 	newSession newSession
 	parked     map[*acquiring]bool // the acquires that the service can't tell of the session's end
 }
 
 func newMembers(c *Client) *members {
-	return &members{recent: map[*Lock]bool{}, newSession: newSession{client: c}, parked: map[*acquiring]bool{}}
+	return &members{all: map[*Lock]bool{}, recent: map[*Lock]bool{}, newSession: newSession{client: c}, parked: map[*acquiring]bool{}}
 }
 
 func (m *members) add(l *Lock) {
-	l.inSession, m.recent[l] = m.withEvents.PushBack(l), true
+	m.all[l], m.recent[l] = false, true
+	// The response to an acquire may come after the keep-alive that lists its lock.
+	if m.forced[l.fencingToken] || m.forced[allForced] {
+		m.suspect(l)
+		m.verifySuspects()
+	}
 }
 
 func (m *members) remove(l *Lock) {
-	m.withEvents.Remove(l.inSession)
-	m.toVerify.Remove(l.inSession)
+	delete(m.all, l)
 	delete(m.recent, l)
 }
 
-func (m *members) isEmpty() bool { return m.withEvents.Len()+m.toVerify.Len() == 0 }
+func (m *members) isEmpty() bool { return len(m.all) == 0 }
 
 func (m *members) end(reason string) {
-	for _, locks := range []*list.List{&m.withEvents, &m.toVerify} {
-		for locks.Len() > 0 {
-			locks.Front().Value.(*Lock).end(reason)
-		}
+	for l := range m.all {
+		l.end(reason)
 	}
 	for a := range m.parked {
 		a.end(sessionEnded())
@@ -48,9 +56,8 @@ func (m *members) end(reason string) {
 }
 
 func (m *members) relinked() {
-	for m.withEvents.Len() > 0 {
-		l := m.withEvents.Remove(m.withEvents.Front()).(*Lock)
-		l.inSession = m.toVerify.PushBack(l)
+	for l := range m.all {
+		m.all[l] = true
 	}
 }
 
@@ -70,21 +77,55 @@ func (m *members) keptAlive(sentAt, now time.Time) {
 			m.recent[l] = true
 		}
 	}
-	for range min(m.toVerify.Len(), verifiesMax) {
-		next := m.toVerify.Front()
-		m.toVerify.MoveToBack(next)
-		next.Value.(*Lock).verify()
+}
+
+// checkForced takes the list of a keep-alive. It is nil until the service's upgrade is final.
+func (m *members) checkForced(listed []uint64) {
+	m.forced = map[uint64]bool{}
+	for _, token := range listed {
+		m.forced[token] = true
+	}
+	if listed == nil || len(listed) > 0 {
+		for l, isUnwatched := range m.all {
+			if m.forced[l.fencingToken] || m.forced[allForced] || (listed == nil && isUnwatched) {
+				m.suspect(l)
+			}
+		}
+	}
+	for _, l := range m.unverified {
+		m.suspect(l)
+	}
+	m.unverified = nil
+	m.verifySuspects()
+}
+
+func (m *members) suspect(l *Lock) {
+	if !l.isSuspect {
+		l.isSuspect, m.suspects = true, append(m.suspects, l)
 	}
 }
 
-func (l *Lock) verify() {
+func (m *members) verifySuspects() {
+	for len(m.suspects) > 0 && m.openVerifies < verifiesMax && !m.newSession.client.conn.isClosing {
+		l := m.suspects[0]
+		if l.isSuspect, m.suspects = false, m.suspects[1:]; l.ended == "" {
+			m.verify(l)
+		}
+	}
+}
+
+func (m *members) verify(l *Lock) {
+	m.openVerifies++
 	l.client.conn.submit(&call{
 		request:  request{Op: "verify", Name: l.name, LockToken: l.token},
-		giveUpAt: l.session.deadline,
-		done: func(m *message, err *Error) {
-			if err == nil && m.Code == "" && !m.Current {
+		giveUpAt: time.Now().Add(l.client.conn.timeout),
+		done: func(response *message, err *Error) {
+			if m.openVerifies--; err != nil || response.Code != "" {
+				m.unverified = append(m.unverified, l)
+			} else if !response.Current {
 				l.end("not_held")
 			}
+			m.verifySuspects()
 		},
 	}, 0)
 }

@@ -60,13 +60,14 @@ type message struct {
 	Load    int     `json:"load"`
 	Below   int     `json:"below"`
 
-	LockToken    string `json:"lockToken"`
-	FencingToken uint64 `json:"fencingToken"`
-	TTLMs        int64  `json:"ttlMs"`
-	WaitedMs     int64  `json:"waitedMs"`
-	ExpiresInMs  int64  `json:"expiresInMs"`
-	Reason       string `json:"reason"`
-	Current      bool   `json:"current"`
+	LockToken    string   `json:"lockToken"`
+	FencingToken uint64   `json:"fencingToken"`
+	TTLMs        int64    `json:"ttlMs"`
+	WaitedMs     int64    `json:"waitedMs"`
+	ExpiresInMs  int64    `json:"expiresInMs"`
+	Reason       string   `json:"reason"`
+	Current      bool     `json:"current"`
+	Forced       []uint64 `json:"forced"`
 
 	Held        bool            `json:"held"`
 	Mode        string          `json:"mode"`

@@ -224,6 +224,7 @@ func (l *Lock) renewed(k *call, m *message, err *Error) {
 		l.prolong(k, m)
 		if l.members != nil {
 			l.members.keptAlive(k.sentAt, now)
+			l.members.checkForced(m.Forced)
 		}
 	}
 }

@@ -38,7 +38,7 @@ func TestAScheduleVisitsExactlyTheLocksThatAreDue(t *testing.T) {
 	}
 }
 
-func TestTheLocksOfASessionLeaveTheScheduleAndAreVerifiedInTurn(t *testing.T) {
+func TestTheLocksOfASessionLeaveTheScheduleAndAreAllVerifiedIfTooManyWereForced(t *testing.T) {
 	t.Parallel()
 	s := newService(t, "session.keepalive", "verify")
 	client := s.client()
@@ -51,13 +51,12 @@ func TestTheLocksOfASessionLeaveTheScheduleAndAreVerifiedInTurn(t *testing.T) {
 	}
 	s.next("session.open").socket.CloseNow()
 	verified := map[string]bool{}
-	for range 2 {
-		s.next("session.keepalive").grant(fields{"expiresInMs": 3_000})
-		for range verifiesMax {
-			r := s.next("verify")
-			r.grant(fields{"current": true})
-			verified[r.Name] = true
-		}
+	s.next("session.keepalive").grant(fields{"forced": []int{allForced}})
+	for range 2 * verifiesMax {
+		equal(t, len(s.requests["verify"]) <= verifiesMax, true)
+		r := s.next("verify")
+		r.grant(fields{"current": true})
+		verified[r.Name] = true
 	}
 	equal(t, len(verified), 2*verifiesMax)
 

@@ -76,3 +76,23 @@ func TestASessionInUseKeepsAllItsLocksAfterClose(t *testing.T) {
 	is(t, session.End(background), ErrLockLost)
 	equal(t, len(s.requests["session.end"]), 1)
 }
+
+func TestOnlyTheLocksThatAKeepAliveListsAreVerified(t *testing.T) {
+	t.Parallel()
+	s := newService(t, "acquire", "verify", "session.keepalive")
+	go func() {
+		for i := range 2 {
+			(<-s.requests["acquire"]).grant(fields{"fencingToken": 1_799_000_000_000_001 + i})
+		}
+	}()
+	_, locks := sessionWith(t, s.client(), nil, nil)
+	s.next("session.open").socket.CloseNow()
+	s.next("session.keepalive").grant(fields{"expiresInMs": 6_000, "forced": []uint64{locks[1].FencingToken()}})
+	s.next("verify").reject(500, "internal")
+	s.next("session.keepalive").grant(fields{"forced": []uint64{}})
+	verify := s.next("verify")
+	equal(t, verify.LockToken, locks[1].LockToken())
+	verify.grant(fields{"current": false})
+	await(t, locks[1].Context().Done())
+	is(t, locks[0].Err(), nil)
+}

@@ -1,9 +1,9 @@
 """What ends one lock of a session, and what ends all of them."""
 
 import pytest
-from scripted import PATIENCE, Service, until
+from scripted import PATIENCE, Service, in_background, until
 
-from holdfast import Holdfast, LockLostError
+from holdfast import Holdfast, Lock, LockLostError, _limits
 
 
 def test_a_close_releases_locks_with_a_delay_before_their_session(client: Holdfast, service: Service) -> None:
@@ -47,3 +47,32 @@ def test_a_session_in_use_keeps_all_its_locks_after_a_close(client: Holdfast, se
         service.next("session.keepalive")
         assert service.requests["release"].empty() and service.requests["session.end"].empty()
     assert not service.requests["session.end"].empty()
+
+
+def test_only_the_locks_that_a_keep_alive_lists_are_verified(client: Holdfast, service: Service) -> None:
+    session = client.session(ttl=600)
+    service.manual = {"acquire", "verify", "session.keepalive"}
+    locks: list[Lock] = []
+    for token in (1_799_000_000_000_001, 1_799_000_000_000_002):
+        acquiring = in_background(lambda: session.acquire(f"lock-{len(locks)}"))
+        service.next("acquire").grant(fencingToken=token, expiresInMs=600_000)
+        locks.append(acquiring.result(PATIENCE))
+    service.next("session.open").socket.close()
+    service.next("session.keepalive").grant(200, expiresInMs=6_000, forced=[locks[1].fencing_token])
+    service.next("verify").reject(500, "internal")
+    service.next("session.keepalive").grant(200, forced=[])
+    verify = service.next("verify")
+    assert verify["lockToken"] == locks[1].lock_token
+    verify.respond(200, current=False)
+    assert locks[1].lost.wait(PATIENCE) and not locks[0].lost
+
+
+def test_a_list_that_overflows_has_all_locks_verified(client: Holdfast, service: Service) -> None:
+    service.manual = {"verify", "session.keepalive"}
+    group = client.session().acquire_all([str(i) for i in range(2 * _limits.VERIFIES_OPEN_MAX)])
+    service.next("session.open").socket.close()
+    service.next("session.keepalive").grant(200, forced=[0])
+    for _ in group:
+        assert service.requests["verify"].qsize() <= _limits.VERIFIES_OPEN_MAX
+        service.next("verify").respond(200, current=False)
+    assert all(lock.lost.wait(PATIENCE) for lock in group)

@@ -68,8 +68,8 @@ USABLE_MIN: Final = 0.2
 RENEWAL_JITTER: Final = 0.1
 # Locks for which a failed change of the TTL may still arrive. Beyond that, the oldest is forgotten.
 PENDING_TTLS_MAX: Final = 10_000
-# After a reconnect, a session asks for so many of its locks with each keep-alive.
-VERIFIES_PER_KEEP_ALIVE: Final = 100
+# The open requests with which a session checks whether its locks were forced out.
+VERIFIES_OPEN_MAX: Final = 100
 # Deadlines are computed again when the wall clock has gained this much. It is well within MARGIN.
 CLOCK_JUMP: Final = 0.01
 # A tick checks so many locks in blocks for an interrupted exit, which takes about a millisecond.

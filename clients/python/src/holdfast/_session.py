@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import OrderedDict
-from itertools import islice
+from functools import partial
 
 from . import _limits as limits
 from ._call import Call, Outcome, failure_of
@@ -17,6 +17,8 @@ from ._waiting import Caller, Gate
 
 # Responses to a release that no retry would change.
 _FINAL = (None, "not_held", "session_ended", "bad_request", "forbidden")
+# In a keep-alive's list of forced claims, it says that there were too many to list.
+_ALL = 0
 
 
 class SessionClaim(Claim):
@@ -24,8 +26,14 @@ class SessionClaim(Claim):
         self.claims: set[BoundClaim] = set()
         # Claims that may end before the session, until a keep-alive has certainly renewed them.
         self.lagging: set[BoundClaim] = set()
-        # Claims whose `lost` events go to an earlier socket, in the order in which they are verified.
-        self.unwatched: OrderedDict[BoundClaim, None] = OrderedDict()
+        # Claims whose `lost` events go to an earlier socket.
+        self.unwatched: set[BoundClaim] = set()
+        # The fencing tokens that the last keep-alive has listed as forced out. Other locks may have the same.
+        self._forced: set[int] = set()
+        # Claims to verify: now, and after the next keep-alive, because the last try has failed.
+        self._suspects: OrderedDict[BoundClaim, None] = OrderedDict()
+        self._unverified: set[BoundClaim] = set()
+        self._open_verifies = 0
         # Open acquires, and those that wait in the client. They fail when the session ends.
         self.acquires: set[Call] = set()
         self.sleepers: set[Caller] = set()
@@ -39,7 +47,7 @@ class SessionClaim(Claim):
 
     def linked(self) -> None:
         super().linked()
-        self.unwatched.update(dict.fromkeys(self.claims))
+        self.unwatched.update(self.claims)
 
     def stop(self) -> None:
         super().stop()
@@ -71,6 +79,12 @@ class SessionClaim(Claim):
         call.done = done
         self._connection.submit(call, pause)
 
+    def check(self, claim: BoundClaim) -> None:
+        """The response to an acquire may come after the keep-alive that lists its claim."""
+        if claim.fencing_token in self._forced or _ALL in self._forced:
+            self._suspects[claim] = None
+            self._verify_suspects()
+
     def _request(self, op: str) -> Message:
         return {"op": {"renew": "session.keepalive", "release": "session.end"}[op], "sessionId": self.token}
 
@@ -85,9 +99,38 @@ class SessionClaim(Claim):
         super()._prolong(call, response)
         for claim in self.lagging.copy():
             claim.kept_alive(call)
-        for claim in list(islice(self.unwatched, limits.VERIFIES_PER_KEEP_ALIVE)):
-            self.unwatched.move_to_end(claim)
-            claim.verify()
+        self._forced = set(response.get("forced", ()))
+        suspects, self._unverified = self._unverified, set()
+        if _ALL in self._forced:
+            suspects |= self.claims
+        elif self._forced:
+            suspects.update(claim for claim in self.claims if claim.fencing_token in self._forced)
+        elif "forced" not in response:
+            # The service keeps no list until its upgrade is final.
+            suspects |= self.unwatched
+        self._suspects.update(dict.fromkeys(suspects))
+        self._verify_suspects()
+
+    def _verify_suspects(self) -> None:
+        while (
+            self._suspects
+            and self._open_verifies < limits.VERIFIES_OPEN_MAX
+            and not self._connection.is_closing
+        ):
+            claim, _ = self._suspects.popitem(last=False)
+            if claim.remaining() > 0:
+                call = Call(claim._request("verify"), now() + self._connection.timeout)
+                call.done = partial(self._verified, claim)
+                self._open_verifies += 1
+                self._connection.submit(call)
+
+    def _verified(self, claim: BoundClaim, outcome: Outcome) -> None:
+        self._open_verifies -= 1
+        if isinstance(outcome, HoldfastError) or "code" in outcome:
+            self._unverified.add(claim)
+        elif outcome.get("current") is False:
+            claim.lose("not_held")
+        self._verify_suspects()
 
 
 class BoundClaim(Claim):
@@ -107,9 +150,10 @@ class BoundClaim(Claim):
         else:
             session.lagging.add(self)
         super().start()
+        session.check(self)
 
     def linked(self) -> None:
-        """The session verifies the claim."""
+        """The session's keep-alives report a forced release."""
 
     def is_in_use(self) -> bool:
         return super().is_in_use() or self.session.is_in_use()
@@ -121,7 +165,7 @@ class BoundClaim(Claim):
         super().stop()
         self.session.claims.discard(self)
         self.session.lagging.discard(self)
-        self.session.unwatched.pop(self, None)
+        self.session.unwatched.discard(self)
 
     def lose(self, reason: str) -> None:
         super().lose(reason)
@@ -135,16 +179,6 @@ class BoundClaim(Claim):
             self.session.lagging.discard(self)
             self.keeper.deadlines.remove(self.token)
             self._report_deadline()
-
-    def verify(self) -> None:
-        def verified(outcome: Outcome) -> None:
-            # After an error, a later keep-alive asks again.
-            if not isinstance(outcome, HoldfastError) and outcome.get("current") is False:
-                self.lose("not_held")
-
-        call = Call(self._request("verify"), now() + self._connection.timeout)
-        call.done = verified
-        self._connection.submit(call)
 
     def _abandon(self, failure: HoldfastError | None = None) -> None:
         # The one request that ends a living session releases all its claims.
