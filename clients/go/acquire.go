@@ -1,7 +1,6 @@
 package holdfast
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/hex"
@@ -72,7 +71,6 @@ type acquiring struct {
 	lock    *Lock
 	session *Lock          // of an acquire, or nil
 	maxHold *time.Duration // nil: no limit
-	handle  adoption
 
 	ranked               // in the long queue or the new session
 	order  time.Duration // its rank there, which rises with each call
@@ -102,14 +100,12 @@ func (a *acquiring) begin(c *Client, values context.Context, finish func(*Error)
 	a.start(0)
 }
 
-// pendingTTL returns the shortest TTL that a late renewal may still set, or Forever.
-func (a *acquiring) pendingTTL() time.Duration {
-	return min(a.client.pending.of(a.LockToken), cmp.Or(millis(a.handle.PendingTTLMs), Forever))
-}
-
 // start begins an attempt.
 func (a *acquiring) start(pause time.Duration) {
-	a.sends = 0
+	if a.Op != "adopt" {
+		// The attempt gets a new token.
+		a.sends = 0
+	}
 	a.unpark()
 	switch queue := a.client.queues[a.Name]; {
 	case a.client.conn.isClosing:
@@ -186,13 +182,11 @@ func (a *acquiring) hasSessionEnded() bool {
 	return a.session != nil && a.session.check(time.Now()) == 0
 }
 
-// letGo releases whatever the token may hold, or may get from a copy that is still on its way. An
-// adoption leaves its claim held, and records the TTL that such a copy would set.
+// letGo releases whatever the token may hold, or may get from a copy that is still on its way. For an
+// adoption that is the new token, so the handle stays valid unless the exchange has happened.
 func (a *acquiring) letGo() {
 	switch {
 	case a.sends == 0:
-	case a.Op == "renew":
-		a.client.pending.add(a.LockToken, a.TTLMs)
 	case a.session != nil:
 		a.session.abandonMember(a.Name, a.LockToken)
 	default:
@@ -213,12 +207,12 @@ func (a *acquiring) responded(m *message, err *Error) {
 
 func (a *acquiring) decide(m *message) {
 	switch {
-	case m.Code == "" && a.Op == "renew":
-		a.adopted(m)
 	case m.Code == "":
 		a.granted(m)
-	case m.Code == "not_held" && a.Op == "renew":
+	case m.Code == "not_held" && a.Op == "adopt":
 		a.finish(lostError(a.Name, m.Code, nil))
+	case m.isUnknown("op"):
+		a.end(tooOld(a.Op))
 	case m.Code == "not_held" && time.Now().Before(a.giveUpAt):
 		// An earlier copy was granted, and that claim ended before the client heard of it.
 		a.start(backoffMin)
@@ -227,40 +221,20 @@ func (a *acquiring) decide(m *message) {
 	}
 }
 
-// adopted sends the handle's TTL only if it differs: should this call fail, the next adopter can't know
-// of its copies.
-func (a *acquiring) adopted(m *message) {
-	// Only the newer of two locks with one token is renewed, so the older one must not be trusted.
-	if earlier := a.client.held[a.LockToken]; earlier != nil {
-		earlier.end("not_held")
-	}
-	if a.handle.isPendingUnknown {
-		a.handle.PendingTTLMs = min(m.TTLMs, a.pendingTTL().Milliseconds())
-	} else {
-		a.client.pending.add(a.LockToken, a.handle.PendingTTLMs)
-	}
-	if a.TTLMs != a.handle.TTLMs && m.TTLMs != a.handle.TTLMs {
-		a.TTLMs = a.handle.TTLMs
-		a.start(0)
-		return
-	}
-	if a.sends > 1 {
-		a.client.pending.add(a.LockToken, a.TTLMs)
-	}
-	a.granted(m)
-}
-
 func (a *acquiring) granted(m *message) {
 	now := time.Now()
-	if timeLeft(deadlineOf(a.sentAt, m, a.pendingTTL()), now) >= usableMin && !a.hasSessionEnded() {
+	if timeLeft(deadlineOf(a.sentAt, m, Forever), now) >= usableMin && !a.hasSessionEnded() {
 		a.lock = a.client.keep(a, m)
 		a.finish(nil)
 		return
 	}
 	// This process or the response was delayed, and another client may hold the lock by now. Or the
-	// session has ended, which start reports.
-	a.letGo()
-	if now.Before(a.giveUpAt) {
+	// session has ended, which start reports. Another copy of an adoption renews its claim.
+	triesAgain := now.Before(a.giveUpAt)
+	if a.Op != "adopt" || !triesAgain {
+		a.letGo()
+	}
+	if triesAgain {
 		a.start(0)
 		return
 	}

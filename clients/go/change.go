@@ -119,6 +119,5 @@ func (l *Lock) recordPendingTTL(c *change, response *message) {
 	isAccountedFor := c.sends == 0 || (c.sends == 1 && response != nil && response.Status < 500)
 	if c.TTLMs > 0 && !isAccountedFor {
 		l.pendingTTL = min(l.pendingTTL, millis(c.TTLMs))
-		l.client.pending.add(l.token, c.TTLMs)
 	}
 }

@@ -36,7 +36,6 @@ type Client struct {
 	// These are guarded by conn.mu.
 	held          map[string]*Lock // what renews itself, by lock token or session id
 	bound         map[string]*Lock // the locks in sessions, by lock token
-	pending       pendingTTLs
 	expiries      schedule
 	renewals      schedule
 	subscriptions map[string]*subscription // by name
@@ -61,7 +60,6 @@ func New(url string, options ...Option) (*Client, error) {
 	}
 	c := &Client{held: map[string]*Lock{}, bound: map[string]*Lock{}}
 	c.subscriptions, c.queues = map[string]*subscription{}, map[string]*longQueue{}
-	c.pending.byToken = map[string]time.Duration{}
 	c.expiries.readAt, c.renewals.readAt = time.Now(), time.Now()
 	c.closing, c.beginClosing = context.WithCancel(context.Background())
 	c.conn = &connection{settings: s, listener: c, open: map[uint64]*call{}, lastID: ping.ID, lockTimeLeft: Forever}

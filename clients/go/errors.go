@@ -143,6 +143,17 @@ func tooOld(what string) *Error {
 	return &Error{Code: "server_too_old", Message: "the server is too old for " + what + ": upgrade it to 0.12.0 or later"}
 }
 
+// isUnknown reports whether the server has rejected a field that this client has checked, and so does not
+// know it.
+func (m *message) isUnknown(field string) bool {
+	for _, problem := range m.Errors {
+		if problem.Pointer == "/"+field {
+			return true
+		}
+	}
+	return false
+}
+
 func closedError() *Error {
 	return &Error{Code: "closed", Message: "the client was closed"}
 }

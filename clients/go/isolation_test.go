@@ -102,38 +102,35 @@ func TestAnAddressThatAcceptsButNeverRespondsIsSkipped(t *testing.T) {
 	is(t, err, nil)
 }
 
-func TestAdoptDoesNotTrustARaisedTTL(t *testing.T) {
+func TestAnAdoptionSendsOneNewTokenInAllItsCopies(t *testing.T) {
 	t.Parallel()
-	s := newService(t, "renew")
+	s := newService(t, "adopt")
+	client, adopting := s.client(), make(chan outcome, 1)
 	go func() {
-		for _, ms := range []int{60_000, 3_600_000} {
-			(<-s.requests["renew"]).grant(fields{"ttlMs": ms, "expiresInMs": ms})
-		}
+		lock, err := client.Import(background, ExportedLock{Handle{"a", "t", 7, 3_600_000}, 3_000})
+		adopting <- outcome{lock, err}
 	}()
-	lock, err := s.client().Adopt(background, Handle{"a", "t", 7, 3_600_000})
-	is(t, err, nil)
-	equal(t, lock.Remaining() < time.Minute, true)
-	exported, _ := lock.Export()
-	equal(t, [2]int64{exported.TTLMs, exported.PendingTTLMs}, [2]int64{60_000, 60_000})
+	first := s.next("adopt")
+	first.socket.CloseNow()
+	late := s.next("adopt")
+	late.grant(fields{"expiresInMs": 1})
+	last := s.next("adopt")
+	last.grant(nil)
+	exported, _ := mustLock(t, adopting).Export()
+	equal(t, exported, ExportedLock{Handle: Handle{"a", first.NewLockToken, 7, 3_600_000}})
+	equal(t, [3]string{last.LockToken, late.NewLockToken, last.NewLockToken}, [3]string{"t", first.NewLockToken, first.NewLockToken})
+	equal(t, len(s.requests["release"]), 0)
 }
 
-func TestTheTTLOfACancelledAdoptStaysPending(t *testing.T) {
+func TestACancelledAdoptionReleasesOnlyItsNewToken(t *testing.T) {
 	t.Parallel()
-	s := newService(t, "renew")
+	s := newService(t, "adopt")
 	client := s.client()
 	ctx, cancel := context.WithCancel(background)
-	hour := fields{"ttlMs": 3_600_000, "expiresInMs": 3_600_000}
-	go func() {
-		(<-s.requests["renew"]).grant(hour)
-		<-s.requests["renew"]
-		cancel()
-		(<-s.requests["renew"]).grant(hour)
-	}()
-	_, err := client.Adopt(ctx, Handle{Name: "a", LockToken: "t", TTLMs: 60_000})
-	is(t, err, context.Canceled)
-	lock, err := client.Adopt(background, Handle{Name: "a", LockToken: "t", TTLMs: 3_600_000})
-	is(t, err, nil)
-	equal(t, lock.Remaining() < time.Minute, true)
+	go client.Adopt(ctx, Handle{Name: "a", LockToken: "t"})
+	request := s.next("adopt")
+	cancel()
+	equal(t, s.next("release").LockToken, request.NewLockToken)
 }
 
 func TestAListIsRetriedAfterAProxyErrorButAForcedReleaseIsNot(t *testing.T) {

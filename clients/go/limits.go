@@ -38,8 +38,6 @@ const (
 	// renewalJitter is a share of the renewal interval. Locks that were acquired together don't
 	// always renew together.
 	renewalJitter = 0.1
-	// The pending TTLs of so many recent claims are remembered, besides those of held locks.
-	pendingTokensMax = 10_000
 	// verifiesMax limits the open requests with which a session checks whether its locks were forced out.
 	verifiesMax = 100
 )

@@ -28,7 +28,7 @@ type unsent struct {
 // isUpkeep reports whether the request keeps or frees what the client already has.
 func (r *request) isUpkeep() bool {
 	switch r.Op {
-	case "renew", "release", "downgrade", "session.keepalive", "session.end":
+	case "renew", "adopt", "release", "downgrade", "session.keepalive", "session.end":
 		return true
 	}
 	return false

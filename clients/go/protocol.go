@@ -17,6 +17,7 @@ type request struct {
 	Op           string          `json:"op"`
 	Name         string          `json:"name,omitempty"`
 	LockToken    string          `json:"lockToken,omitempty"`
+	NewLockToken string          `json:"newLockToken,omitempty"`
 	SentOnce     bool            `json:"sentOnce,omitempty"`
 	SessionID    string          `json:"sessionId,omitempty"`
 	FencingToken uint64          `json:"fencingToken,omitempty"`
@@ -40,7 +41,7 @@ func releaseOf(name, token string) request {
 
 // token returns the secret of the claim or session that the request is about.
 func (r *request) token() string {
-	return cmp.Or(r.LockToken, r.SessionID)
+	return cmp.Or(r.NewLockToken, r.LockToken, r.SessionID)
 }
 
 // ping has an id that no call has. The id null of a message also reads as 0.

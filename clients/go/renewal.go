@@ -30,7 +30,7 @@ func (c *Client) keep(a *acquiring, m *message) *Lock {
 		name:         a.Name,
 		token:        a.token(),
 		fencingToken: m.FencingToken,
-		pendingTTL:   a.pendingTTL(),
+		pendingTTL:   Forever,
 		session:      a.session,
 		grantedAt:    time.Now(),
 		hasLockDelay: a.LockDelayMs > 0,

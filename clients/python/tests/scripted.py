@@ -22,7 +22,8 @@ T = TypeVar("T")
 
 # Ends a test that hangs. No test is meant to come near it.
 PATIENCE = 60
-GRANTED = ("acquire", "renew", "session.open", "session.keepalive")
+RENEWING = ("renew", "adopt", "session.keepalive")
+GRANTED = ("acquire", "session.open", *RENEWING)
 
 
 class Request(dict[str, Any]):
@@ -97,7 +98,7 @@ class Service:
                     if is_manual:
                         continue
                     if request["op"] in GRANTED:
-                        request.grant(200 if request["op"] in ("renew", "session.keepalive") else 201)
+                        request.grant(200 if request["op"] in RENEWING else 201)
                     else:
                         request.respond(
                             200,

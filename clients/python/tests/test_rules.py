@@ -209,31 +209,32 @@ def test_a_release_says_whether_its_acquire_was_sent_once(
     release.respond(204)
 
 
-@pytest.mark.parametrize("first_copy", ["responded", "resent", "failed"])
-def test_a_ttl_change_counts_while_a_copy_may_arrive(
-    client: Holdfast, service: Service, first_copy: str
+HANDLE = Handle(name="a", lockToken="t" * 32, fencingToken=7, ttlMs=100_000)
+
+
+def test_an_adoption_sends_one_new_token_in_all_its_copies(client: Holdfast, service: Service) -> None:
+    service.manual = {"adopt"}
+    adopting = in_background(lambda: client.adopt({**HANDLE, "pendingTtlMs": 3_000}))
+    first = service.next("adopt")
+    first.socket.close()
+    second = service.next("adopt")
+    second.grant(200)
+    lock = adopting.result(PATIENCE)
+    assert first["lockToken"] == second["lockToken"] == HANDLE["lockToken"] != lock.lock_token
+    assert first["newLockToken"] == second["newLockToken"] == lock.lock_token
+    assert lock.detach() == {**HANDLE, "lockToken": lock.lock_token}
+
+
+def test_an_adoption_that_may_have_happened_releases_only_its_new_token(
+    client: Holdfast, service: Service
 ) -> None:
-    service.manual = {"renew"}
-    handle = Handle(name="a", lockToken="t" * 32, fencingToken=7, ttlMs=100_000)
-    adopting = in_background(lambda: client.adopt(handle))
-    plain = service.next("renew")
-    assert "ttlMs" not in plain
-    plain.grant()
-    change = service.next("renew")
-    service.manual = set()
-    if first_copy == "failed":
-        change.reject(500, "internal")
-        assert adopting.exception(PATIENCE)
-    else:
-        change.grant() if first_copy == "responded" else change.socket.close()
-        handle = adopting.result(PATIENCE).detach()
-    handle["ttlMs"] = 600_000
-    with Holdfast(service.url, timeout=PATIENCE) as other:
-        lock = (client if first_copy == "failed" else other).adopt(handle)
-        assert (lock.remaining() > 100) == (first_copy == "responded")
-        handle = lock.detach()
-    expected = (600_000, None) if first_copy == "responded" else (100_000, 100_000)
-    assert (handle["ttlMs"], handle.get("pendingTtlMs")) == expected
+    service.manual = {"adopt"}
+    for status, code, error in ((410, "not_held", LockLostError), (500, "internal", HoldfastError)):
+        adopting = in_background(lambda: client.adopt(HANDLE))
+        request = service.next("adopt")
+        request.reject(status, code)
+        assert isinstance(adopting.exception(PATIENCE), error)
+    assert service.next("release")["lockToken"] == request["newLockToken"]
 
 
 def test_a_close_releases_a_session_with_one_request(client: Holdfast, service: Service) -> None:

@@ -393,7 +393,7 @@ class AsyncHoldfast(_Locks, BaseClient):
         return session
 
     async def adopt(self, handle: Handle, *, max_hold: Seconds = math.inf) -> AsyncLock:
-        """Takes over a detached lock. Raises `LockLostError` if it has ended meanwhile."""
+        """Takes over a detached lock. Raises `LockLostError` if it has ended, or was adopted before."""
         lock: AsyncLock = await self._adopt(AsyncLock, handle, max_hold).run_async()
         return lock
 

@@ -72,7 +72,6 @@ def holding(
     core: Core,
     work: Work[Any],
     wrap: Wrap,
-    undo: Callable[[Claim], object] = Claim.discard,
     entry: Entry | None = None,
     names: Sequence[str] = (),
 ) -> Operation:
@@ -88,7 +87,7 @@ def holding(
         return held
 
     return Operation(
-        core.runtime, wrapped, lambda held: [undo(claim) for claim in held._claims], Topic(names)
+        core.runtime, wrapped, lambda held: [claim.discard() for claim in held._claims], Topic(names)
     )
 
 
@@ -199,7 +198,7 @@ class BaseClient(Acquirer):
 
     def _adopt(self, wrap: Wrap, handle: Handle, max_hold: Seconds) -> Operation:
         arguments, core = (adoption_of(handle), max_hold_of(max_hold)), self._core()
-        return holding(core, partial(core.adopt, *arguments), wrap, lambda claim: claim.end("detached"))
+        return holding(core, partial(core.adopt, *arguments), wrap)
 
     def _open_session(self, wrap: Wrap, ttl: Seconds | None, owner: str | None) -> Operation:
         fields, core = _defaults_of(self._defaults, ttl, owner), self._core()

@@ -38,12 +38,10 @@ _GONE = ("not_held", "session_ended")
 
 
 class Grant(NamedTuple):
-    """A successful acquire or renewal."""
+    """A successful acquire, adoption or opening of a session."""
 
     call: Call
     response: Message
-    # The shortest TTL that a late copy of a renewal may still set, in ms.
-    pending_ttl_ms: float = math.inf
     max_hold: float = math.inf
 
 
@@ -73,6 +71,8 @@ class Claim:
     is_in_grace = False
     # For how long the service keeps the claim after the holder has left it.
     keep_ms = 0
+    # The shortest TTL that a late copy of a renewal may still set.
+    pending_ttl_ms: float = math.inf
     # Whether the service has confirmed the keep, which proves that the claim held until then.
     is_kept = False
     # Records the success of a firing.
@@ -97,9 +97,10 @@ class Claim:
     _releasing: Job[None] | None = None
 
     def __init__(self, keeper: Keeper[Claim], grant: Grant) -> None:
-        call, response, self.pending_ttl_ms, max_hold = grant
-        self.name: str = call.request.get("name", "")
-        self.token: str = call.request.get("lockToken") or call.request["sessionId"]
+        call, response, max_hold = grant
+        request = call.request
+        self.name: str = request.get("name", "")
+        self.token: str = request.get("newLockToken") or request.get("lockToken") or request["sessionId"]
         self.fencing_token: int = response.get("fencingToken", 0)
         self.ttl_ms: int = response["ttlMs"]
         self.runtime = keeper.connection.runtime
@@ -111,9 +112,7 @@ class Claim:
         self.keeper = keeper
         self._renew_until: float = call.sent_at + response["waitedMs"] / 1000 + max_hold
         # No copy of the acquire can arrive later, so the service need not remember the release.
-        self._was_sent_once = (
-            call.sends == 1 and response["status"] == 201 and "sessionId" not in call.request
-        )
+        self._was_sent_once = call.sends == 1 and response["status"] == 201 and "sessionId" not in request
         # Why the claim is over. Of several threads, the first to append decides.
         self._endings: list[str] = []
         self._prolong(call, response)
@@ -414,9 +413,7 @@ class Claim:
             outcome = await self._connection.ask(call)
         except HoldfastError as failure:
             outcome = failure
-        if ttl_ms < math.inf and call.may_arrive_late(outcome):
-            self.keeper.add_pending_ttl(self.token, ttl_ms)
-        else:
+        if not call.may_arrive_late(outcome):
             self.pending_ttl_ms = earlier_ms
         self._renewed(call, outcome)
         return outcome

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import math
 import os
 from collections.abc import Iterator
 
@@ -15,7 +14,7 @@ from ._call import Call
 from ._claim import Claim, Grant
 from ._connection import Connection
 from ._dialer import Settings
-from ._errors import ClosedError, UnavailableError, error_of, lost_error
+from ._errors import ClosedError, HoldfastError, UnavailableError, error_of, is_unknown, lost_error, too_old
 from ._group_acquire import GroupAcquiring
 from ._http import HttpCall
 from ._job import in_task
@@ -33,6 +32,12 @@ def _new_tokens() -> Iterator[str]:
     while True:
         block = os.urandom(1024).hex()
         yield from (block[at : at + 32] for at in range(0, len(block), 32))
+
+
+def _rejection_of_adopt(name: str, response: Message) -> HoldfastError:
+    if response["code"] == "not_held":
+        return lost_error(name, "not_held")
+    return too_old("adopt") if is_unknown(response, "op") else error_of(response)
 
 
 class Core:
@@ -77,44 +82,40 @@ class Core:
         raise UnavailableError("The session was opened, but its TTL had passed when the response came")
 
     async def adopt(self, handle: Adoption, max_hold: float) -> Claim:
-        """If it fails or is cancelled, the handle stays valid."""
-        give_up_at = now() + self.connection.timeout
-        while True:
-            # A late copy of a renewal with a TTL could shorten the lock, so one is sent only if needed.
-            grant = await self._renew_adopted(handle, {}, give_up_at)
-            # Only the newer of two locks with one token is renewed, so the older one must not be trusted.
-            self._supersede(handle.token)
-            if handle.ttl_ms not in (None, grant.response["ttlMs"]):
-                grant = await self._renew_adopted(handle, {"ttlMs": handle.ttl_ms}, give_up_at)
-                self._supersede(handle.token)
-            pending_ms = min(handle.pending_ttl_ms, self._keeper.pending_ttls.get(handle.token, math.inf))
-            claim = Claim(self._keeper, Grant(grant.call, grant.response, pending_ms, max_hold))
-            if claim.remaining() >= limits.USABLE_MIN:
-                claim.start()
-                return claim
-            if now() >= give_up_at:
-                raise UnavailableError("The lock was renewed, but its TTL had passed when the response came")
-
-    def _supersede(self, token: str) -> None:
-        if earlier := self._keeper.held.get(token):
-            earlier.end("not_held")
-            earlier.stop()
-
-    async def _renew_adopted(self, handle: Adoption, change: Message, give_up_at: float) -> Grant:
-        name, token = handle.name, handle.token
-        call = Call({"op": "renew", "name": name, "lockToken": token, **change}, give_up_at)
-        call.is_explicit = True
-        response = None
+        """Exchanges the handle's token for a new one, so that only one adopter wins."""
+        token, give_up_at = next(self._tokens), now() + self.connection.timeout
+        request: Message = {
+            "op": "adopt",
+            "name": handle.name,
+            "lockToken": handle.token,
+            "newLockToken": token,
+        }
+        if handle.ttl_ms is not None:
+            request["ttlMs"] = handle.ttl_ms
+        may_hold = False
         try:
-            response = await self.connection.ask(call)
-        finally:
-            if change and call.may_arrive_late(response):
-                self._keeper.add_pending_ttl(token, change["ttlMs"])
-        if "code" in response:
-            raise lost_error(name, "not_held") if response["code"] == "not_held" else error_of(response)
-        if self.connection.is_closing:
-            raise ClosedError
-        return Grant(call, response)
+            while now() < give_up_at:
+                call, response = Call(request, give_up_at), None
+                try:
+                    response = await self.connection.ask(call)
+                finally:
+                    may_hold |= call.may_arrive_late(response)
+                if "code" in response:
+                    raise _rejection_of_adopt(handle.name, response)
+                may_hold = True
+                claim = Claim(self._keeper, Grant(call, response, max_hold))
+                if self.connection.is_closing:
+                    raise ClosedError
+                if claim.remaining() >= limits.USABLE_MIN:
+                    claim.start()
+                    return claim
+            raise UnavailableError("The lock was adopted, but its TTL had passed when the response came")
+        except (HoldfastError, asyncio.CancelledError):
+            # Nobody else knows the new token. If the exchange has not happened, the handle stays valid.
+            if may_hold:
+                release = {"op": "release", "name": handle.name, "lockToken": token}
+                self.connection.abandon(release, (handle.ttl_ms or 0) / 1000)
+            raise
 
     # ---- other calls
 

@@ -111,6 +111,11 @@ def too_old(what: str) -> HoldfastError:
     return error
 
 
+def is_unknown(response: Message, field: str) -> bool:
+    """Whether the server has rejected a field that this client has checked, and so does not know it."""
+    return any(problem["pointer"] == f"/{field}" for problem in response.get("errors", ()))
+
+
 def unavailable_error(message: str, cause: BaseException | None) -> UnavailableError:
     error = UnavailableError(message)
     error.__cause__ = cause

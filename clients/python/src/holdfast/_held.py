@@ -186,7 +186,7 @@ class OneLock(Held):
             raise session_bound("detached")
         if not claim.end("detached"):
             self.assert_held()
-        # Clients that don't know `pendingTtlMs` are safe with the shorter TTL.
+        # A shorter TTL that the holder has asked for applies even without a response.
         ttl_ms = int(min(claim.ttl_ms, claim.pending_ttl_ms))
         handle = Handle(
             name=claim.name, lockToken=claim.token, fencingToken=claim.fencing_token, ttlMs=ttl_ms

@@ -46,8 +46,6 @@ class Keeper(Generic[C]):
         self._rotation: list[C] = []
         # How many claims are recording that their work is done. A closing client waits for them.
         self.finishing = 0
-        # By lock token: the shortest TTL, in ms, that a late copy of a renewal may still set.
-        self.pending_ttls: dict[str, float] = {}
         # The least that the wall clock has been ahead of `now()` since the deadlines were computed.
         self._wall_offset = time.time() - now()
 
@@ -62,12 +60,6 @@ class Keeper(Generic[C]):
             self.renewals.remove(claim.token)
             self._due.remove(claim.token)
             del self.held[claim.token]
-
-    def add_pending_ttl(self, token: str, ttl_ms: float) -> None:
-        pending = self.pending_ttls
-        pending[token] = min(ttl_ms, pending.pop(token, math.inf))
-        if len(pending) > limits.PENDING_TTLS_MAX:
-            del pending[next(iter(pending))]
 
     def release_left(self) -> bool:
         unwanted = [claim for claim in self.polled.copy() if self.holds(claim) and claim.is_unwanted()]

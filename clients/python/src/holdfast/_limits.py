@@ -66,8 +66,6 @@ MARGIN_RATE: Final = 0.001
 USABLE_MIN: Final = 0.2
 # Share of the renewal interval. Locks that were acquired together don't always renew together.
 RENEWAL_JITTER: Final = 0.1
-# Locks for which a failed change of the TTL may still arrive. Beyond that, the oldest is forgotten.
-PENDING_TTLS_MAX: Final = 10_000
 # The open requests with which a session checks whether its locks were forced out.
 VERIFIES_OPEN_MAX: Final = 100
 # Deadlines are computed again when the wall clock has gained this much. It is well within MARGIN.

@@ -60,7 +60,6 @@ class Adoption(NamedTuple):
     name: str
     token: str
     ttl_ms: int | None
-    pending_ttl_ms: float
 
 
 def params_of(defaults: Message, options: LockOptions) -> Params:
@@ -167,14 +166,10 @@ def adoption_of(handle: object) -> Adoption:
         raise BadRequestError(f"a handle must be the dict from detach(), not of type {type(handle).__name__}")
     name = name_of(handle.get("name"))
     token = string_of("the lockToken of a handle", handle.get("lockToken"), limits.TOKEN_BYTES_MAX)
-    ttls = {
-        field: integer_of(
-            f"the {field} of a handle", handle[field], limits.TTL_MAX * 1000, limits.TTL_MIN * 1000
-        )
-        for field in ("ttlMs", "pendingTtlMs")
-        if field in handle
-    }
-    return Adoption(name, token, ttls.get("ttlMs"), ttls.get("pendingTtlMs", math.inf))
+    ttl_ms = handle.get("ttlMs")
+    if ttl_ms is not None:
+        ttl_ms = integer_of("the ttlMs of a handle", ttl_ms, limits.TTL_MAX * 1000, limits.TTL_MIN * 1000)
+    return Adoption(name, token, ttl_ms)
 
 
 def string_of(option: str, value: object, bytes_max: int) -> str:

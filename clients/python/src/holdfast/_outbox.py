@@ -12,7 +12,7 @@ from operator import itemgetter
 from . import _limits as limits
 from ._values import Message
 
-_UPKEEP = frozenset(("renew", "release", "downgrade", "session.keepalive", "session.end"))
+_UPKEEP = frozenset(("renew", "adopt", "release", "downgrade", "session.keepalive", "session.end"))
 
 
 class Outbox:

@@ -319,7 +319,7 @@ class Holdfast(_Locks, BaseClient):
         return session
 
     def adopt(self, handle: Handle, *, max_hold: Seconds = math.inf) -> Lock:
-        """Takes over a detached lock. Raises `LockLostError` if it has ended meanwhile."""
+        """Takes over a detached lock. Raises `LockLostError` if it has ended, or was adopted before."""
         lock: Lock = self._adopt(Lock, handle, max_hold).run()
         return lock
 
