@@ -145,11 +145,14 @@ export class ClusterView {
    */
   readiness(): { ready: boolean; body: string } {
     const shards = this.names.map((name) => ({ name, up: this.stateOf(name) === 'up' }));
-    const { unowned } = this.routing;
+    const { unowned, upgrade } = this.routing;
     const hasSlots = shards.some((shard) => shard.up) && this.isMapLoaded() && !unowned.areAll;
     const reason = this.awaitsOwners ? NO_OWNER : this.access.cutOff?.reason;
     const ready = hasSlots && reason === undefined;
-    return { ready, body: readinessBody(ready, shards, this.outages, unowned.groups, reason, this.space()) };
+    return {
+      ready,
+      body: readinessBody(ready, shards, this.outages, unowned.groups, reason, this.space(), upgrade.isFinal),
+    };
   }
 
   report(gateways?: GatewayList): string {

@@ -11,6 +11,7 @@ export function readinessBody(
   unowned: readonly UnownedGroup[] = [],
   cutOffReason?: string,
   space: readonly ResourceUse[] = [],
+  isFinal = true,
 ): string {
   const states = shards.map(({ name, up }) => ({
     name,
@@ -27,6 +28,7 @@ export function readinessBody(
     shards: states,
     ...(groups.length > 0 && { unowned: groups }),
     ...(filling.length > 0 && { filling }),
+    ...(!isFinal && { upgrading: true }),
   });
 }
 

@@ -1,6 +1,5 @@
 /** Checks the shards file, the keys and the certificates, without connecting to anything. */
 import { checkRole } from '../../cluster/gateway/joining.ts';
-import { openPeersWarning } from '../../cluster/peers/own-identity.ts';
 import { type Callers, readKeysFile } from '../../platform/config/access/keys.ts';
 import { readCertificate } from '../../platform/config/certificate.ts';
 import { checkRegion } from '../../platform/config/places.ts';
@@ -10,7 +9,6 @@ import { readShardsFile, type ShardSettings, type ShardsFile } from '../../platf
 import { Check, type Finding } from '../../platform/finding.ts';
 import { validityOf } from '../../platform/secrets/validity.ts';
 import { defaultShardsIn } from '../../storage/default-shards.ts';
-import { isSharedShard } from '../../storage/engines.ts';
 import { maintenanceOf } from '../../storage/maintenance-engines.ts';
 import { checkLimits } from './limits.ts';
 import type { Setup } from './setup.ts';
@@ -41,10 +39,7 @@ export async function checkFiles({ settings, isServer }: Setup, now: number): Pr
     findings.push(...(await check.run('correct the file, or create it with holdfast keys create', read)));
   }
   const peers = new Check('files.cluster-key');
-  const openPeers = openPeersWarning(settings, shards.some(isSharedShard));
-  if (openPeers !== undefined)
-    findings.push(peers.warn(openPeers, 'give all processes the same --cluster-key'));
-  else if (clusterKey !== undefined && hasByteOrderMark(clusterKey)) {
+  if (clusterKey !== undefined && hasByteOrderMark(clusterKey)) {
     const fix = 'save it without the mark on every host, then restart all processes together';
     findings.push(peers.warn('the file begins with a byte-order mark, which counts as part of the key', fix));
   } else if (clusterKey !== undefined) findings.push(peers.ok('readable and long enough'));

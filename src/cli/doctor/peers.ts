@@ -18,6 +18,7 @@ import { Check, type Finding, messageOf } from '../../platform/finding.ts';
 import { failureTimes } from '../../platform/failure-times.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { mergeProcesses, readProcesses, type RunningProcess } from '../../storage/slots/processes/running.ts';
+import type { ClusterRecord } from '../../storage/slots/records.ts';
 import type { ShardStore } from '../../storage/store.ts';
 
 interface Probed extends Target {
@@ -27,7 +28,7 @@ interface Probed extends Target {
 /** @param stores the shared shards */
 export async function checkPeers(
   stores: readonly ShardStore[],
-  cluster: string,
+  cluster: ClusterRecord,
   settings: Settings,
 ): Promise<Finding[]> {
   const gateways = await runningAs('gateway', stores);
@@ -48,10 +49,13 @@ async function runningAs(
 
 async function checkLinks(
   stores: readonly ShardStore[],
-  cluster: string,
+  cluster: ClusterRecord,
   settings: Settings,
 ): Promise<Finding[]> {
-  const credentials = { cluster, key: settings.clusterKey };
+  const credentials = {
+    cluster: cluster.id,
+    key: settings.clusterKey,
+  };
   let processes = await probeAll(stores, credentials);
   if (processes.some(({ failure }) => failure !== undefined && !isAboutKey(failure))) {
     // A process that has just died keeps its terms until their leases expire.

@@ -14,9 +14,16 @@ import { checkUnlocked, FolderInUse } from '../../storage/embedded/folder-lock.t
 
 const readiness = z.object({
   ready: z.boolean(),
+  upgrading: z.boolean().default(false),
   shards: z.array(z.object({ name: z.string(), reason: z.string().optional() })),
   filling: z.array(z.object({ resource: z.string(), shard: z.string(), isFull: z.boolean() })).default([]),
 });
+
+/** Only the running server can read its embedded shards. upgrade.ts checks all other cases. */
+const NOT_FINAL = new Check('cluster.upgrade').warn(
+  'the upgrade is not final, so new calls get mixed_versions: a process runs with --allow-rollback, or an older release',
+  'to finish it, run this version everywhere, without --allow-rollback',
+);
 
 export async function checkRunning(
   settings: Settings,
@@ -30,7 +37,11 @@ export async function checkRunning(
     const state = await readinessOf(settings).catch(() => undefined);
     if (state !== undefined && (!hasLocalShards || folderError instanceof FolderInUse))
       return {
-        findings: [describeServer(check, state), ...describeSpace(state)],
+        findings: [
+          describeServer(check, state),
+          ...describeSpace(state),
+          ...(hasLocalShards && state.upgrading ? [NOT_FINAL] : []),
+        ],
         isFolderFree: !hasLocalShards,
       };
     // Another doctor may have been trying it.

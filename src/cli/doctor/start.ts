@@ -16,14 +16,23 @@ import { engineOf } from '../../storage/engines.ts';
 import { PositionFiles } from '../../storage/position-files.ts';
 import { ClusterUnreachable } from '../../storage/slots/bootstrap.ts';
 import { isServedIn, slotsInUse } from '../../storage/slots/places.ts';
-import { HALTED_KEY, MOVED_PREFIX, SLOT_PREFIX, TERM_PREFIX } from '../../storage/slots/records.ts';
+import {
+  type ClusterRecord,
+  HALTED_KEY,
+  MOVED_PREFIX,
+  SLOT_PREFIX,
+  TERM_PREFIX,
+} from '../../storage/slots/records.ts';
 import { eachEntry, prefixEnd, type ShardStore } from '../../storage/store.ts';
 import { OlderCopyDetector } from '../../worker/shard/view/older-copy.ts';
 import { ShardPositions } from '../../worker/shard/shard-positions.ts';
 import { describeDamaged, type OnDamaged } from '../../worker/ownership/takeover/starting-points.ts';
 import { DryRunStore } from './dry-run-store.ts';
 import { checkPeers } from './peers.ts';
+import { checkUpgrade } from './upgrade.ts';
 
+/** The check may wait for the leases of a process with the longest failure timeout. */
+const UPGRADE_CHECK_MS = 120_000;
 const SEE_RECOVERY = 'see the message, and docs/operating/recovery.md';
 
 const ignore = (): void => {};
@@ -38,10 +47,10 @@ export async function checkStart(
 ): Promise<Finding[]> {
   const check = new Check('start.cluster');
   const stores = real.map((store) => new DryRunStore(store));
-  let id: string;
+  let record: ClusterRecord;
   try {
     const { cluster, plan } = await joinCluster(stores, file, settings, NO_LOG);
-    id = cluster.id;
+    record = cluster;
     for (const shard of plan.shards) engineOf(shard).checkSettings?.(shard);
     await checkAuditLog(settings.audit, cluster.id);
     const isListed = plan.shards.every(({ name }) => stores.some((store) => store.name === name));
@@ -54,10 +63,17 @@ export async function checkStart(
   const positions = new ShardPositions(served, new PositionFiles(settings.data), systemClock, () => 'new');
   const findings = [check.ok('the settings fit the data')];
   for (const store of served) findings.push(...(await checkTakeover(store, positions)));
+  findings.push(
+    ...(await new Check('cluster.upgrade').run(
+      'check the shards',
+      () => checkUpgrade(stores, settings),
+      UPGRADE_CHECK_MS,
+    )),
+  );
   const shared = real.filter(({ engine }) => engine.isShared);
   if (shared.length === 0) return findings;
   const links = await new Check('cluster.link').run('check the network', () =>
-    checkPeers(shared, id, settings),
+    checkPeers(shared, record, settings),
   );
   return [...findings, ...links];
 }

@@ -98,7 +98,6 @@ describe.concurrent('holdfast doctor', () => {
       ),
     );
     expect(failed.lines('files.keys')).toEqual(matching(/^fail .*no key is valid/));
-    expect(failed.lines('files.cluster-key')).toEqual(matching(/^warn : keys without cluster-key/));
     expect([...failed.lines('etcd'), ...failed.lines('machine')]).toEqual([]);
   });
 
