@@ -41,10 +41,9 @@ export class Evidence {
     return worse(this.grade(one, other), this.grade(other, one));
   }
 
-  /** How this process responds to the peer. For an older version, only the absence of its pings shows that. */
+  /** How this process responds to the peer. */
   inbound(peer: Peer): Grade {
-    const isMissing = peer.lastReport === undefined && this.outlastsLease(peer, peer.inboundSilentMs);
-    return isMissing ? 'down' : this.grade(peer, this.self);
+    return this.grade(peer, this.self);
   }
 
   /** The grade of the pair of this process and the peer. */

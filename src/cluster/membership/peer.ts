@@ -29,7 +29,7 @@ export class Peer {
   readonly responses: ResponseMeter;
   /** Delays the eviction of a peer that runs but can't serve. */
   readonly blame = new Debounce();
-  /** Undefined if none has arrived. Older versions send none. */
+  /** Undefined if none has arrived. */
   lastReport: Report | undefined;
   /** Why the peer seems dead or frozen, if it does. */
   deathCause: EvictionCause | undefined;

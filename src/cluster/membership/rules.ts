@@ -144,8 +144,6 @@ function yieldsTo(
   if (serves(self) !== serves(peer)) return serves(peer);
   // All have yielded, because each saw only its own links fail.
   if (!group.some(serves)) return hasHigherId;
-  const isOlderVersion = peer.lastReport === undefined;
-  if (isOlderVersion && !serves(peer)) return false;
 
   const thirds = group.filter((third) => third !== peer && counts(evidence, third));
   const excess = (isBad: (grade: Grade) => boolean): number =>
@@ -153,8 +151,6 @@ function yieldsTo(
     thirds.filter((third) => isBad(evidence.between(peer, third))).length;
   const reasonsToYield = [
     excess(isFailing),
-    // An older version never yields for one link. Had it lost most of them, it would have yielded by now.
-    Number(isOlderVersion && evidence.outlastsLease(peer, brokenMs(peer) / 2)),
     Number(peer.member.ownsSlots) - Number(self.member.ownsSlots),
     excess((grade) => grade !== 'good'),
     // If only one direction fails, the end that still reaches the other can keep its clients.
@@ -209,10 +205,7 @@ export function gatewayHasStaleView({ near, peers, times }: Evidence, view: View
   if (!isStale(view)) return undefined;
   const { lostShard: shard } = view;
   const owners = (near.length > 0 ? near : peers).filter(({ report }) => report !== undefined);
-  // Version 0.5.0 only grades shards, and with places not all of them.
-  const knows = ({ member, report }: Peer): boolean =>
-    report!.knowsOwners ?? (shard !== undefined && member.region === undefined);
-  const witnesses = owners.filter((owner) => knows(owner) && failingShards(owner) === 0);
+  const witnesses = owners.filter((owner) => owner.report!.knowsOwners && failingShards(owner) === 0);
   if (witnesses.length === 0 || 2 * witnesses.length < owners.length) return undefined;
   const reason =
     shard === undefined
@@ -226,7 +219,6 @@ export function gatewayHasStaleView({ near, peers, times }: Evidence, view: View
 /** An owner that can't serve its slots, and doesn't hand them over, loses them. */
 export function blameOf(evidence: Evidence, peer: Peer): Blame | undefined {
   const { member, report, lastReport } = peer;
-  // An older version would not stay away, but take slots again after each eviction.
   if (!member.ownsSlots || member.isLeaving || lastReport === undefined) return undefined;
   const isLost = ([shard, grade]: [string, Grade]): boolean =>
     grade === 'down' && evidence.hasLostShard(peer, shard);

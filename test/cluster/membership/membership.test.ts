@@ -180,13 +180,6 @@ describe('a broken link', () => {
       expect(b.isReady).toBe(true);
     }));
 
-  it('makes the newer version yield', () =>
-    always([{}, { isOlder: true }, {}], (model, a, b) => {
-      model.link = between(a, b);
-      model.run(2 * LIMITS.isolatedAfterMs + DECIDED_MS);
-      expectDisturbed(model, a);
-    }));
-
   it('makes a newcomer yield', () =>
     always(1, (model, a) => {
       const added = join(model);

@@ -25,8 +25,6 @@ export interface Traits {
   readonly region?: string;
   readonly places?: readonly Place[];
   readonly isGateway?: boolean;
-  /** Sends no reports and never yields. */
-  readonly isOlder?: boolean;
   readonly failureTimeoutMs?: number;
 }
 
@@ -65,7 +63,7 @@ export class Process {
   }
 
   get report(): Report | undefined {
-    return this.traits.isOlder || this.traits.isGateway ? undefined : this.decision.report;
+    return this.traits.isGateway ? undefined : this.decision.report;
   }
 
   record(): Member {
@@ -175,7 +173,7 @@ export class Model {
       hasGateways,
       areSlotsMoving: this.areSlotsMoving,
     });
-    process.decision = process.traits.isOlder ? { ...ALL_WELL, suspects: after.suspects } : after;
+    process.decision = after;
     if (process.hasYielded && before.yielded.size === 0) process.yields++;
     if (!process.isReady && before.cutOff === undefined) process.cutOffs++;
     for (const other of others) {
