@@ -50,6 +50,7 @@ import { LIMITS } from './platform/limits.ts';
 import { activityOf } from './platform/metrics/activity.ts';
 import { ActivityRecorder } from './platform/metrics/activity-recorder.ts';
 import { WorkerCounters } from './platform/metrics/counters.ts';
+import { JobMetrics } from './platform/metrics/jobs.ts';
 import { Metrics, type MetricsSources } from './platform/metrics/registry.ts';
 import { resourceUses } from './platform/metrics/space.ts';
 import { listeningUrl, newProcessIdentity, openPeersWarning } from './cluster/peers/own-identity.ts';
@@ -128,6 +129,7 @@ interface Services extends Context {
   readonly keeper: KeeperThread | undefined;
   readonly gateways: GatewayDirectory;
   readonly finalizer: Finalizer;
+  readonly jobs: JobMetrics;
   /** Undefined if tracing is off. */
   readonly traces: Traces | undefined;
   readonly core: FrontCore;
@@ -254,6 +256,7 @@ async function startServices(context: Context, failed: (error: Error) => void): 
     keeper,
     gateways,
     finalizer,
+    jobs: new JobMetrics(),
     traces,
     core,
     cache,
@@ -351,7 +354,7 @@ function createFront(services: Services): Front {
     listener,
     auth,
     keyedTokens: new KeyedTokens(Buffer.from(cluster.secret, 'hex')),
-    metrics: () => metrics.metricsText(),
+    metrics: async (sees) => `${await metrics.metricsText()}\n${await services.jobs.metricsText(sees)}`,
     activity: (historyMs) =>
       JSON.stringify({
         process: core.settings.identity.id,
@@ -470,10 +473,11 @@ function startGateway(gateway: Gateway, parts: Parts): void {
   });
 }
 
-function dispatch({ core, list, audit, log }: Parts, worker: number, message: WorkerMessage): void {
+function dispatch({ core, list, audit, jobs, log }: Parts, worker: number, message: WorkerMessage): void {
   if (message.kind === 'log') log[message.level](message.fields, message.message);
   else if (message.kind === 'plan') list.follow(message.plan);
   else if (message.kind === 'rejected') audit?.rejected('lock_held', message.rejected);
+  else if (message.kind === 'jobs') jobs.receive(message.source, message.report);
   else core.workerMessage(worker, message);
 }
 

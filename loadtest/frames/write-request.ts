@@ -28,8 +28,21 @@ export function writeRequest(out: GrowingBytes, op: Op, idempotencyKey = NONE): 
     if (op.flags & OpFlag.events) flags |= Flag.events;
     if (op.isCachedRead) flags |= Flag.cached;
     if (kind === Kind.release && op.flags & KindFlag.sentOnce.bit) flags |= Flag.sentOnce;
+    if (kind === Kind.release && op.has(KindFlag.succeeded)) flags |= Flag.succeeded;
+    if (kind === Kind.release && op.has(KindFlag.failed)) flags |= Flag.failed;
+    if (op.hasFiring) flags |= Flag.firing;
     out.view.setUint8(at + 3, hasOptional ? flags | Flag.optional : flags);
+    if (op.hasFiring) appendFiring(out, at, op);
   }
+}
+
+function appendFiring(out: GrowingBytes, requestAt: number, op: Op): void {
+  out.ensure(op.firingLength + 6);
+  const at = copyBytes(op.bytes, op.firingAt, op.firingLength, out.bytes, out.length);
+  out.view.setUint32(at, op.keepMs, true);
+  out.view.setUint16(at + 4, op.firingLength, true);
+  out.length = at + 6;
+  out.view.setUint16(requestAt, out.length - requestAt, true);
 }
 
 function writeFullAcquire(out: GrowingBytes, op: Op, idempotencyKey: Uint8Array): number {

@@ -71,6 +71,7 @@ const KINDS: Readonly<
   [TrailKind.withdrawn]: 'withdrawn',
   [TrailKind.sessionOpened]: 'session_opened',
   [TrailKind.sessionEnded]: 'session_ended',
+  [TrailKind.firing]: 'firing',
 };
 
 const WHYS: Readonly<Record<TrailWhy, string | undefined>> = {
@@ -83,6 +84,12 @@ const WHYS: Readonly<Record<TrailWhy, string | undefined>> = {
   [TrailWhy.lost]: 'disconnected',
   [TrailWhy.ended]: 'ended',
   [TrailWhy.expired]: 'expired',
+  [TrailWhy.started]: 'started',
+  [TrailWhy.succeeded]: 'succeeded',
+  [TrailWhy.failed]: 'failed',
+  [TrailWhy.firingLost]: 'lost',
+  [TrailWhy.skipped]: 'skipped',
+  [TrailWhy.reset]: 'reset',
 };
 
 /**
@@ -103,8 +110,9 @@ class Phrase {
 const kindPhrase = (kind: EventKind): Phrase => new Phrase(`Z","event":"${kind}","slot":`);
 const GAP = kindPhrase('gap');
 const MOVED = kindPhrase('moved');
-/** By TrailKind − 1. */
-const KIND_PHRASES = Object.values(KINDS).map(kindPhrase);
+/** By TrailKind. */
+const KIND_PHRASES: Phrase[] = [];
+for (const [kind, name] of Object.entries(KINDS)) KIND_PHRASES[Number(kind)] = kindPhrase(name);
 const MODES = MODE_NAMES.map((name) => new Phrase(`,"mode":"${name}"`));
 
 /** Pre-encoded prefixes of members. */
@@ -119,12 +127,18 @@ const BEFORE = {
   principal: new Phrase(',"principal":'),
   owner: new Phrase(',"owner":'),
   by: new Phrase(',"by":'),
+  firing: new Phrase(',"firing":'),
   why: new Phrase(',"why":'),
   previous: new Phrase(PREVIOUS),
 };
 
 const SESSION_HASH_CHARACTERS = 16;
 const NUL = 0;
+
+function hasClaim({ kind, why }: TrailRecord): boolean {
+  if (kind === TrailKind.firing) return why !== TrailWhy.skipped && why !== TrailWhy.reset;
+  return kind !== TrailKind.queued && kind !== TrailKind.withdrawn;
+}
 
 /** Each event takes its position and its `previous` from the slot's head, which the caller must set first. */
 export class EventWriter implements CurrentEvent {
@@ -198,14 +212,14 @@ export class EventWriter implements CurrentEvent {
     const reasonAt = sessionAt + sessionLength;
     const byAt = reasonAt + reasonLength;
     const isSession = kind === TrailKind.sessionOpened || kind === TrailKind.sessionEnded;
-    this.begin(record, KIND_PHRASES[kind - 1]);
+    this.begin(record, KIND_PHRASES[kind]);
     const nameAt = this.writeNamespace(bytes, view, keyAt, ownerAt);
     if (!isSession) {
       this.entry = bytes;
       this.keyAt = keyAt;
       this.keyLength = keyLength;
       this.writeText(BEFORE.lock, bytes, nameAt, ownerAt - nameAt);
-      if (kind !== TrailKind.queued && kind !== TrailKind.withdrawn) {
+      if (hasClaim(record)) {
         // The field includes the name's closing quote.
         this.startField(Field.fencingToken, out.at - 1);
         this.write(BEFORE.fencingToken);
@@ -234,8 +248,10 @@ export class EventWriter implements CurrentEvent {
       this.writeText(BEFORE.by, bytes, byAt, byLength);
       this.by = this.principals.get(view, byAt, byLength);
     }
-    if (reasonLength > 0) this.writeText(BEFORE.why, bytes, reasonAt, reasonLength);
-    else if (record.why !== TrailWhy.none) out.ascii(`,"why":"${WHYS[record.why]}"`);
+    if (reasonLength > 0)
+      this.writeText(kind === TrailKind.firing ? BEFORE.firing : BEFORE.why, bytes, reasonAt, reasonLength);
+    if (record.attempts > 0) out.ascii(`,"attempts":${record.attempts}`);
+    if (record.why !== TrailWhy.none) out.ascii(`,"why":"${WHYS[record.why]}"`);
     if (record.heldMs >= 0) this.writeNumber(Field.held, BEFORE.heldMs, record.heldMs);
     this.end();
   }

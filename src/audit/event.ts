@@ -24,6 +24,7 @@ export const EVENT_KINDS = [
   'withdrawn',
   'session_opened',
   'session_ended',
+  'firing',
   'moved',
   'gap',
 ] as const;
@@ -75,7 +76,9 @@ const schema = z
       .string()
       .optional()
       .describe('IP address of the client; absent if unknown or if no request caused the event'),
-    by: z.string().optional().describe('forced: principal that forced the release'),
+    by: z.string().optional().describe('forced, firing: the admin who caused it'),
+    firing: z.string().optional().describe('firing: its key'),
+    attempts: count.optional().describe('firing: how often it has started'),
     why: z
       .string()
       .optional()

@@ -4,6 +4,7 @@
  *
  * 1. End the claims that have expired.
  * 2. If the token is known, the request is a retry.
+ *    Otherwise reject a firing that has succeeded, or that can't be recorded.
  * 3. Reject a token whose claim has ended, or whose release came first, unless its caller is polling.
  * 4. Reject the op if the lock is in use with another mode or limit.
  * 5. Otherwise grant, queue or reject it.
@@ -14,9 +15,10 @@ import { KindFlag, type Op, STUB_KEY } from '../platform/op.ts';
 import { findBindings, createBindings, canBind, stubKey } from './session-binding.ts';
 import { delayLeftMs, oldestHolder } from './lock-view.ts';
 import type { Outcome } from './outcome.ts';
-import { announceWaiter, grantWaiting, isGrantable, positionOf } from './queue.ts';
-import { RowFlag, RowKind } from './table/row-kinds.ts';
+import { announceWaiter, grantWaiting, isGrantable, leaveQueue, positionOf } from './queue.ts';
+import { RowFlag, RowKind, WithdrawReason } from './table/row-kinds.ts';
 import { endExpired } from './end-expired.ts';
+import { beginFiring, hasRoomFor, hasSucceeded, wantedBy } from './firings.ts';
 import { addRow, findToken, matchesMode } from './transitions.ts';
 import { type Decision, listen } from './decision.ts';
 
@@ -28,6 +30,10 @@ export function acquire(decision: Decision, found: number, op: Op, out: Outcome)
   const row = endExpired(decision, first, op);
   const known = findToken(slot, row, op.bytes, op.tokenAt, op.tokenLength);
   if (known !== 0) return retryAcquire(decision, known, op, out);
+  if (op.hasFiring) {
+    if (hasSucceeded(slot, op, now)) return out.reject('already_succeeded');
+    if (!hasRoomFor(decision, op)) return out.reject('quota_exceeded');
+  }
   if (slot.hasEnded(op.hash | 0, op.bytes, op.tokenAt, op.tokenLength, now))
     return acquireEnded(decision, row, op, out);
   acquireNew(decision, row, op, out);
@@ -88,11 +94,13 @@ function retryAcquire(decision: Decision, row: number, op: Op, out: Outcome): vo
     claims.mode(row) !== op.mode ||
     !claims.hasOptionsOf(row, op) ||
     !hasSameSession(decision, row, op) ||
-    hasOtherOwner(decision, row, op)
+    hasOtherOwner(decision, row, op) ||
+    hasOtherFiring(decision, row, op)
   )
     return out.reject('idempotency_mismatch');
   markResent(decision, row);
   if (claims.kind(row) === RowKind.waiter) {
+    if (hasSucceeded(slot, op, decision.now)) return dismiss(decision, row, out);
     if (op.waitMs > 0) return reattach(decision, row, op, out);
   } else if (!claims.isPending(row)) {
     listen(slot, row, op);
@@ -110,6 +118,23 @@ function retryAcquire(decision: Decision, row: number, op: Op, out: Outcome): vo
 function hasOtherOwner({ slot }: Decision, row: number, op: Op): boolean {
   const isKeyed = op.has(KindFlag.keyed);
   return isKeyed && !slot.claims.hasOwner(row, op.bytes, op.ownerAt, op.ownerLength);
+}
+
+/** The firing of a detached waiter is unknown, so its retry may name any. */
+function hasOtherFiring({ slot }: Decision, row: number, op: Op): boolean {
+  if ((slot.flags(row) & RowFlag.keyed) === 0) return op.hasFiring;
+  const key = op.hasFiring ? wantedBy(op).key : undefined;
+  if (slot.kind(row) === RowKind.claim) return slot.jobs?.claimed.get(slot.fencingToken(row))?.key !== key;
+  const waiter = slot.extras.attached.get(row);
+  return waiter !== undefined && waiter.firing?.key !== key;
+}
+
+/** Ends the wait of a client that was away when its firing succeeded. */
+function dismiss(decision: Decision, row: number, out: Outcome): void {
+  const contendedLock = decision.slot.extras.contendedLocks.get(row)!;
+  leaveQueue(decision, row, WithdrawReason.cancelled, 'already_succeeded');
+  grantWaiting(decision, contendedLock, 0);
+  out.reject('already_succeeded');
 }
 
 function hasSameSession({ slot }: Decision, row: number, op: Op): boolean {
@@ -147,7 +172,8 @@ function reattach(decision: Decision, row: number, op: Op, out: Outcome): void {
 function startWaiting(decision: Decision, row: number, op: Op, graceUntil: number): void {
   const { connection, attempt, id, flags, origin, receivedAt, waitMs } = op;
   const until = receivedAt + waitMs;
-  decision.attach(row, { connection, attempt, id, flags, origin, receivedAt, graceUntil });
+  const firing = op.hasFiring ? wantedBy(op) : undefined;
+  decision.attach(row, { connection, attempt, id, flags, origin, receivedAt, graceUntil, firing });
   decision.slot.claims.setFreeAt(row, until);
   decision.observer.scheduleExpiry(decision.slot, row, until);
 }
@@ -157,6 +183,7 @@ function grantNew(decision: Decision, op: Op, out: Outcome): void {
   const { claims } = slot;
   const row = addNewRow(decision, op, RowKind.claim);
   effects.granted(slot, row);
+  if (op.hasFiring) beginFiring(decision, row, wantedBy(op));
   out.armable = claims.hasOwnTime(row);
   if (out.armable) claims.disarm(row);
   else claims.setGrantedAt(row, now);
@@ -189,7 +216,7 @@ function addNewRow(decision: Decision, op: Op, kind: typeof RowKind.claim | type
   const ownMs = op.ttlMs === 0 ? LIMITS.ttlMsDefault : op.ttlMs;
   const { stub, batch } = createBindings(decision, op, ownMs);
   const ttlMs = stub === 0 ? ownMs : claims.ttlMs(stub);
-  const keyed = op.has(KindFlag.keyed);
+  const keyed = op.has(KindFlag.keyed) || op.hasFiring;
   const row = addRow(slot, op, { kind, number: decision.nextNumber(), ttlMs }, { keyed, stub, batch });
   // The front retries the steps of an atomic batch without flagging them.
   if (op.has(KindFlag.resumed) || batch !== 0) markResent(decision, row);

@@ -6,10 +6,11 @@ import { LIMITS } from '../platform/limits.ts';
 import { KindFlag, Mode, type Op } from '../platform/op.ts';
 import { reportLock } from './acquire.ts';
 import { endOneClaim, endExpiredClaim, applyClaimEnd } from './endings.ts';
+import { endFiring, reportedBy, reportLate } from './firings.ts';
 import { OWN_BYTES_MAX } from './journal/effects.ts';
 import { countHolders, holdersOf } from './lock-view.ts';
 import type { Outcome } from './outcome.ts';
-import { detachWaiter, grantWaiting, leaveQueue, markSilent } from './queue.ts';
+import { detachWaiter, grantWaiting, leaveQueue, markSilent, tellOfSuccess } from './queue.ts';
 import { heldSince } from './held-time.ts';
 import { EndReason, RowKind, WithdrawReason } from './table/row-kinds.ts';
 import { mustRememberToken } from './table/rows.ts';
@@ -110,6 +111,8 @@ export function release(decision: Decision, found: number, op: Op, out: Outcome)
   const { slot, now } = decision;
   const { claims } = slot;
   const row = findByToken(decision, found, op);
+  const reported = reportedBy(op);
+  if (reported !== undefined) return releaseFiring(decision, row, op, reported, out);
   if (row === 0 || claims.isPending(row)) {
     releaseUnknown(decision, row, op);
     return out.reject('not_held');
@@ -125,6 +128,32 @@ export function release(decision: Decision, found: number, op: Op, out: Outcome)
   }
   if (contendedLock !== undefined) grantWaiting(decision, contendedLock, 0);
   out.status = 204;
+}
+
+/** A release with an outcome. Its 204 means that the outcome is recorded. */
+function releaseFiring(
+  decision: Decision,
+  row: number,
+  op: Op,
+  reported: 'succeeded' | 'failed',
+  out: Outcome,
+): void {
+  const { slot, now } = decision;
+  const contendedLock = slot.contendedLockOf(row || slot.find(op.bytes, op.keyAt, op.keyLength, op.hash | 0));
+  out.status = 204;
+  out.heldMs = 0;
+  if (row === 0) {
+    if (!reportLate(decision, op, reported)) return out.reject('not_held');
+  } else if (slot.jobs?.claimed.has(slot.fencingToken(row))) {
+    out.heldMs = heldFor(slot, row, now);
+    endFiring(decision, row, reported);
+    endOneClaim(decision, row, EndReason.released);
+  } else if (slot.kind(row) === RowKind.waiter) {
+    leaveQueue(decision, row, WithdrawReason.released, 'cancelled');
+    out.reject('not_held');
+  } else return out.reject('bad_request');
+  if (out.code === 0 && reported === 'succeeded') tellOfSuccess(decision, contendedLock);
+  else if (contendedLock !== undefined) grantWaiting(decision, contendedLock, 0);
 }
 
 /**

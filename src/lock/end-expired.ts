@@ -1,6 +1,6 @@
 /** Before an op on a lock is decided: end expired claims, then grant the lock to the next waiters. */
 import type { Op } from '../platform/op.ts';
-import { OWN_BYTES_MAX, SHORT_EFFECT_BYTES_MAX } from './journal/effects.ts';
+import { JOB_EFFECT_BYTES_MAX, OWN_BYTES_MAX, SHORT_EFFECT_BYTES_MAX } from './journal/effects.ts';
 import { endExpiredClaim } from './endings.ts';
 import { finishDelay, grantWaiting } from './queue.ts';
 import type { Decision } from './decision.ts';
@@ -8,7 +8,7 @@ import type { ContendedLock } from './table/contended-lock.ts';
 
 /** How many holders one op checks for expiry. Timers end the remaining ones at the worker's next tick. */
 const HOLDERS_CHECKED_MAX = 64;
-const NEEDED_BYTES = OWN_BYTES_MAX + 2 * SHORT_EFFECT_BYTES_MAX;
+const NEEDED_BYTES = OWN_BYTES_MAX + 2 * SHORT_EFFECT_BYTES_MAX + JOB_EFFECT_BYTES_MAX;
 
 /**
  * Ends the expired claims on the lock of `row`, which is the lock of `op`, and

@@ -6,6 +6,7 @@ import { EndReason, RowKind } from './table/row-kinds.ts';
 import { recordLoss } from './table/stubs.ts';
 import { closeStub, endClaim, endBoundRow } from './transitions.ts';
 import type { Decision } from './decision.ts';
+import { endFiring } from './firings.ts';
 import { LostEvent } from './machine-observer.ts';
 
 /** Ends an expired claim. If the claim is bound to a session or batch, ends that stub with all its claims. */
@@ -26,6 +27,7 @@ export function endOneClaim(decision: Decision, row: number, reason: EndReason, 
 export function applyClaimEnd(decision: Decision, row: number, reason: EndReason, mustRemember = true): void {
   const { slot, now, observer } = decision;
   const { claims } = slot;
+  if (slot.jobs !== undefined) endFiring(decision, row, 'lost');
   const listener = claims.listener(row);
   if (listener !== undefined && reason !== EndReason.released && !claims.isPending(row))
     observer.lost(slot, row, listener, lostEventOf(reason));

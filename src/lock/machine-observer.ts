@@ -13,7 +13,18 @@ export type { Listener, Waiter };
 export const LostEvent = { expired: 102, forced: 103, sessionEnded: 104 } as const;
 export type LostEvent = (typeof LostEvent)[keyof typeof LostEvent];
 
+/** What the records of firings need from outside their slot. */
+export interface JobRoom {
+  /** Ms since 1970. */
+  wallMs(): number;
+  /** How much of the room for records is in use, from 0 to about 1. */
+  fullness(): number;
+  /** An op has changed records, and their size by this much. */
+  grew(memoryBytes: number, storedBytes: number): void;
+}
+
 export interface MachineObserver {
+  readonly jobRoom: JobRoom;
   /**
    * A waiter was granted the lock. Its TTL starts when the open round has been
    * committed: the worker then arms the row, as after an op with `armable`. A claim

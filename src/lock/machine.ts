@@ -25,6 +25,7 @@ import { acquire } from './acquire.ts';
 import { EFFECT_BYTES_MAX, type EffectWriter } from './journal/effects.ts';
 import { closeWithClaims, endOneClaim } from './endings.ts';
 import { adopt, cancel, downgrade, force, get, heldFor, release, renew, verify } from './claim-ops.ts';
+import { resetFiring, skipFiring } from './job-ops.ts';
 import { Outcome } from './outcome.ts';
 import { detachWaiter, finishDelay, expireWaiter, grantWaiting } from './queue.ts';
 import { EndReason, RowKind } from './table/row-kinds.ts';
@@ -72,6 +73,7 @@ export function apply(
       adopt(decision, row, op, out);
       break;
     case Kind.get:
+    case Kind.jobGet:
       get(decision, row, op, out);
       break;
     case Kind.verify:
@@ -82,6 +84,12 @@ export function apply(
       break;
     case Kind.force:
       force(decision, row, op, out);
+      break;
+    case Kind.jobReset:
+      resetFiring(decision, row, op, out);
+      break;
+    case Kind.jobSkip:
+      skipFiring(decision, row, op, out);
       break;
     default:
       if (op.kind < Kind.sessionOpen || op.kind > Kind.confirm)

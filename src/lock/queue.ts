@@ -20,8 +20,9 @@ import { LIMITS } from '../platform/limits.ts';
 import { Mode, type Op } from '../platform/op.ts';
 import type { ContendedLock } from './table/contended-lock.ts';
 import { HolderNotices } from './table/many-holders/holder-notices.ts';
-import { SHORT_EFFECT_BYTES_MAX } from './journal/effects.ts';
+import { JOB_EFFECT_BYTES_MAX, SHORT_EFFECT_BYTES_MAX } from './journal/effects.ts';
 import { closeWithClaims } from './endings.ts';
+import { beginFiring, waitsForSuccess } from './firings.ts';
 import { EndReason, RowFlag, WithdrawReason } from './table/row-kinds.ts';
 import type { MachineObserver } from './machine-observer.ts';
 import type { Slot } from './slot.ts';
@@ -77,6 +78,10 @@ export function grantWaiting(decision: Decision, contendedLock: ContendedLock, r
   const { backlog, silent } = slot.extras;
   backlog.delete(contendedLock);
   if (contendedLock.waiters.size === 0) return;
+  if (slot.jobs?.untold.has(contendedLock) && !dismissWaiters(decision, contendedLock, reserve)) {
+    backlog.add(contendedLock);
+    return;
+  }
   if (contendedLock.delay !== 0) {
     if (claims.freeAt(contendedLock.delay) > now) return;
     if (effects.bytesLeft() < reserve + SHORT_EFFECT_BYTES_MAX) backlog.add(contendedLock);
@@ -84,7 +89,7 @@ export function grantWaiting(decision: Decision, contendedLock: ContendedLock, r
   }
   let reserved = 0;
   for (const row of contendedLock.waiters) {
-    if (effects.bytesLeft() < reserve + SHORT_EFFECT_BYTES_MAX) {
+    if (effects.bytesLeft() < reserve + SHORT_EFFECT_BYTES_MAX + JOB_EFFECT_BYTES_MAX) {
       backlog.add(contendedLock);
       return;
     }
@@ -103,6 +108,24 @@ export function grantWaiting(decision: Decision, contendedLock: ContendedLock, r
     if (verdict === GRANTED) grant(decision, row);
     else reserved += claims.permits(row);
   }
+}
+
+/** A firing of this lock has succeeded: ends the waits for it, and then grants the lock if it is free. */
+export function tellOfSuccess(decision: Decision, contendedLock: ContendedLock | undefined): void {
+  if (contendedLock === undefined) return;
+  decision.slot.jobTable().untold.add(contendedLock);
+  grantWaiting(decision, contendedLock, 0);
+}
+
+/** Returns false if the entry is full before all waiters for firings that have succeeded were told. */
+function dismissWaiters(decision: Decision, contendedLock: ContendedLock, reserve: number): boolean {
+  for (const row of contendedLock.waiters) {
+    if (!waitsForSuccess(decision, row)) continue;
+    if (decision.effects.bytesLeft() < reserve + SHORT_EFFECT_BYTES_MAX) return false;
+    leaveQueue(decision, row, WithdrawReason.cancelled, 'already_succeeded');
+  }
+  decision.slot.jobTable().untold.delete(contendedLock);
+  return true;
 }
 
 const BLOCKED = 0;
@@ -137,6 +160,7 @@ function grant(decision: Decision, row: number): void {
   const number = decision.nextNumber();
   effects.promoted(slot, row);
   promote(slot, row, number);
+  if (waiter.firing !== undefined) beginFiring(decision, row, waiter.firing);
   slot.extras.attached.delete(row);
   if (slot.claims.hasOwnTime(row)) slot.claims.disarm(row);
   else slot.claims.setGrantedAt(row, now);

@@ -13,6 +13,7 @@ import type { Arena } from './table/arena.ts';
 import { ClaimTable } from './table/claim-table.ts';
 import type { ContendedLock } from './table/contended-lock.ts';
 import { EndedTokens } from './table/ended-tokens.ts';
+import { JobTable } from './table/job-table.ts';
 import { latin1 } from './latin1.ts';
 import type { SessionSlots } from './session-state/session-slots.ts';
 import { RowFlag } from './table/row-kinds.ts';
@@ -104,6 +105,8 @@ export class Slot extends ClaimTable {
   /** The numbers that the counter has jumped over since `servedFrom`. */
   skipped = 0;
   private floor: TokenFloor | undefined;
+  /** The records of firings. Undefined until `jobTable` is called. */
+  jobs: JobTable | undefined = undefined;
   private maybeExtras: Extras | undefined;
   /** The keys (latin1) of the stubs in `ended` whose replayed end was no expiry. In memory only. */
   private releasedStubs: Set<string> | undefined;
@@ -199,6 +202,10 @@ export class Slot extends ClaimTable {
     // The caller may add a watch or a keyed token.
     this.setSummaryFlag(EXTRAS, true);
     return (this.maybeExtras ??= new Extras());
+  }
+
+  jobTable(): JobTable {
+    return (this.jobs ??= new JobTable());
   }
 
   /** Whether any key is watched or any keyed token has ended. If not, clears the summary's flag EXTRAS. */
@@ -321,15 +328,20 @@ export class Slot extends ClaimTable {
 
   /** True if the slot must not get more rows. */
   get isFull(): boolean {
-    return this.sizeBytes >= LIMITS.slotBytesMax || this.arena.isOutOfSpace;
+    return this.sizeBytes - this.jobBytes >= LIMITS.slotBytesMax || this.arena.isOutOfSpace;
   }
 
   /** Approximate size of a checkpoint of this slot. */
   get sizeBytes(): number {
-    return FRAME_BYTES + this.count * CLAIM_BYTES + this.textBytes + this.endedBytes;
+    return FRAME_BYTES + this.count * CLAIM_BYTES + this.textBytes + this.endedBytes + this.jobBytes;
   }
 
-  /** Approximate memory of the rows. Ended tokens and watches have bounds of their own. */
+  /** The part of `sizeBytes` that is records of firings. */
+  get jobBytes(): number {
+    return this.jobs?.storedBytes ?? 0;
+  }
+
+  /** Approximate memory of the rows. Ended tokens, watches and records of firings have bounds of their own. */
   get memoryBytes(): number {
     const bytes = this.count * ROW_MEMORY_BYTES + this.textBytes * TEXT_MEMORY_FACTOR;
     if (this.maybeExtras === undefined) return bytes;

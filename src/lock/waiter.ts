@@ -1,5 +1,13 @@
 /** The clients that are notified about a wait or a claim. Kept in memory only. */
 
+/** The firing that an acquire names. */
+export interface WantedFiring {
+  /** One character per byte. */
+  readonly key: string;
+  /** 0: none was given. */
+  readonly keepMs: number;
+}
+
 /** The client that waits for a lock. Not in the journal, so the client has to reattach after a takeover. */
 export interface Waiter {
   readonly connection: number;
@@ -13,6 +21,8 @@ export interface Waiter {
   readonly receivedAt: number;
   /** The end of the grace period in which the client reattached, in monotonic ms. 0 = it was never detached. */
   readonly graceUntil: number;
+  /** Only an attached waiter is granted, and its client names the firing again when it reattaches. */
+  readonly firing?: WantedFiring | undefined;
 }
 
 /**

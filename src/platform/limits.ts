@@ -43,6 +43,8 @@ export const LIMITS = {
   principalBytesMax: 64,
   /** The reason for a forced release, which is kept in the journal. */
   reasonBytesMax: 256,
+  /** The key of a firing. */
+  firingKeyBytesMax: 512,
   /**
    * API keys per process. The main thread parses the keys file, also on reload, which takes 0.2–0.5 s at this
    * size.

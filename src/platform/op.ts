@@ -44,12 +44,18 @@ export const Kind = {
   downgrade: 20,
   /** Replaces the token of a claim, and renews it. `owner` is the new token, in its stored form. */
   adopt: 21,
+
+  // ---- on a job's records, only over HTTP
+  /** A page of at most `limit` firings. */
+  jobGet: 22,
+  jobReset: 23,
+  jobSkip: 24,
 } as const;
 export type Kind = (typeof Kind)[keyof typeof Kind];
 
 /** The gap in `Kind` between `list` and `cancel`. The front handles pings, so no op has this kind. */
 export const PING = 7;
-export const KIND_MAX = Kind.adopt;
+export const KIND_MAX = Kind.jobSkip;
 
 function setOf(...kinds: Kind[]): number {
   return kinds.reduce<number>((bits, kind) => bits | (1 << kind), 0);
@@ -106,6 +112,9 @@ export const KIND_NAMES = [
   'confirm',
   'downgrade',
   'adopt',
+  'job.get',
+  'job.reset',
+  'job.skip',
 ] as const;
 
 export const Mode = { exclusive: 0, shared: 1, semaphore: 2 } as const;
@@ -132,6 +141,8 @@ export const OpFlag = {
   forwarded: 4,
   /** The socket `origin` gets an event when the claim is lost or contended. */
   events: 32,
+  /** The op names a firing. Without this flag, `Op`'s fields of the firing have no meaning. */
+  firing: 128,
 } as const;
 
 /** The bits of `Op.flags` whose meaning depends on the kind. Forwards carry them, so no flag may change its bit. */
@@ -165,6 +176,9 @@ export const KindFlag = {
    * the flag ignore it in a forward.
    */
   sentOnce: flagOf(64, Kind.release),
+  /** The outcome of the claim's firing. */
+  succeeded: flagOf(8, Kind.release),
+  failed: flagOf(16, Kind.release),
 
   /** The response also lists the waiters. */
   waiters: flagOf(8, Kind.get),
@@ -267,6 +281,13 @@ export class Op {
   batchAt = 0;
   batchLength = 0;
 
+  // ---- only with OpFlag.firing
+  /** The key of the firing. */
+  firingAt = 0;
+  firingLength = 0;
+  /** 0: none was given. */
+  keepMs = 0;
+
   // ---- only for the audit trail
   /** The client's IP address, 4 or 16 bytes: addressBytes[addressAt, +addressLength) */
   addressBytes: Uint8Array = EMPTY;
@@ -333,6 +354,27 @@ export class Op {
     this.hash = value;
   }
 
+  /** The page begins with the firing whose number is the highest below this one. 0: with the newest. */
+  get firingsBefore(): number {
+    this.requireKind(1 << Kind.jobGet);
+    return this.argument;
+  }
+  set firingsBefore(value: number) {
+    this.requireKind(1 << Kind.jobGet);
+    this.argument = value;
+  }
+
+  get hasFiring(): boolean {
+    return (this.flags & OpFlag.firing) !== 0;
+  }
+
+  setFiring(at: number, length: number, keepMs: number): void {
+    this.flags |= OpFlag.firing;
+    this.firingAt = at;
+    this.firingLength = length;
+    this.keepMs = keepMs;
+  }
+
   private requireKind(kinds: number): void {
     if ((kinds & (1 << this.kind)) === 0)
       throw new TypeError(`an op of kind "${KIND_NAMES[this.kind]}" has no such flag or field`);
@@ -366,7 +408,7 @@ export class Op {
 
   /** Whether the previous release could not read the op or its effect (upgrade-gate.ts). */
   get needsFinalUpgrade(): boolean {
-    return this.kind === Kind.adopt;
+    return this.hasFiring || this.kind === Kind.jobGet || this.kind === Kind.adopt;
   }
 
   /** Whether the op has none of the optional fields. */

@@ -146,7 +146,7 @@ export function checkTtl(ttlMs: number): string {
  * Whether the bytes are UTF-8 without control characters (C0, DEL, C1). For ASCII, as in
  * nearly all names, the first loop is enough.
  */
-function isPlainText(bytes: Uint8Array, at: number, length: number): boolean {
+export function isPlainText(bytes: Uint8Array, at: number, length: number): boolean {
   const end = at + length;
   let seen = 0;
   for (let i = at; i < end; i++) {

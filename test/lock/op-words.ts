@@ -37,6 +37,8 @@ export interface OpWords {
   readonly session?: string;
   readonly batch?: string;
   readonly principal?: string;
+  readonly firing?: string;
+  readonly keepMs?: number | undefined;
   readonly flags?: readonly (keyof typeof OpFlag | keyof typeof KindFlag)[];
   readonly connection?: number;
   readonly attempt?: number;
@@ -102,6 +104,7 @@ export function opOf(words: OpWords): Op {
     words.session === undefined || isStub ? NOTHING : tokenBytes(words.session),
     encoder.encode(words.principal ?? ''),
     words.batch === undefined || isStub ? NOTHING : tokenBytes(words.batch),
+    encoder.encode(words.firing ?? ''),
   ];
   op.bytes = new Uint8Array(Buffer.concat([OTHER_BYTES, ...texts]));
   const at: number[] = [];
@@ -117,6 +120,7 @@ export function opOf(words: OpWords): Op {
   op.slot = SLOT;
   op.hash = hashOf(isStub ? Buffer.from(key).toString('latin1') : words.name);
   setNumbers(op, words);
+  if (words.firing !== undefined) op.setFiring(at[7], texts[7].length, words.keepMs ?? 0);
   return op;
 }
 

@@ -7,6 +7,7 @@ import type { MachineObserver } from '../../src/lock/machine-observer.ts';
 import { opOf, type OpWords } from './op-words.ts';
 
 const NOBODY: MachineObserver = {
+  jobRoom: { wallMs: () => 0, fullness: () => 0, grew() {} },
   granted() {},
   rejected() {},
   lost() {},

@@ -151,6 +151,7 @@ export class SlotRig {
   private own(slot: Slot): void {
     this.slot = slot;
     slot.servedFrom = slot.counter;
+    slot.jobs?.startClock(this.now);
     this.open = [];
     this.inFlight = undefined;
     this.timers.clear();
@@ -190,7 +191,12 @@ export class SlotRig {
     }
   }
 
+  /** How full the room for records of firings is, and the wall clock's distance from `now`. */
+  fullness = 0;
+  wallOffsetMs = 1_800_000_000_000;
+
   readonly observer: MachineObserver = {
+    jobRoom: { wallMs: () => this.now + this.wallOffsetMs, fullness: () => this.fullness, grew: () => {} },
     granted: (slot, row, waiter) => {
       this.notifications.push({ what: 'granted', of: waiter.attempt, more: slot.claims.fencingToken(row) });
       this.willArm(row);

@@ -113,5 +113,17 @@ export function durableState(slot: Slot): unknown {
   const ended = wordsOf(slot.ended, slot.tableIndex);
   const keyed = wordsOf(slot.extras.endedKeyed, 0);
   const counts = { held: claims.held, waiting: claims.waiting, textBytes: claims.textBytes };
-  return { counter: slot.counter, rows, locks, sessions, onStubs, ended, keyed, counts };
+  return { counter: slot.counter, rows, locks, sessions, onStubs, ended, keyed, counts, jobs: jobsOf(slot) };
+}
+
+function jobsOf({ jobs: table }: Slot): unknown {
+  if (table === undefined) return undefined;
+  const records = [...table.jobs.values()].flatMap(({ key, lastSuccessAt, failures, newest }) => {
+    const firings: unknown[] = [];
+    for (let one = newest; one !== undefined; one = one.older)
+      firings.push({ ...one, job: { key, lastSuccessAt, failures }, older: undefined, newer: undefined });
+    return firings;
+  });
+  const { clockMs, count, memoryBytes, storedBytes, claimed } = table;
+  return { records, clockMs, count, memoryBytes, storedBytes, claimed: [...claimed.keys()] };
 }

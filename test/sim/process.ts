@@ -644,6 +644,7 @@ function describe(message: WorkerMessage): string {
       return `shard ${message.shard} ${message.up ? 'up' : 'down'}: ${message.detail}`;
     case 'socketsElsewhere':
     case 'rejected':
+    case 'jobs':
       return message.kind;
     case 'plan':
       return `plan ${message.plan.version}`;

@@ -17,6 +17,7 @@ const TTL_MS = 30_000;
 
 /** An observer that ignores all events: a benchmark has no waiters or listeners. */
 export const DEAF: MachineObserver = {
+  jobRoom: { wallMs: () => 0, fullness: () => 0, grew() {} },
   granted() {},
   rejected() {},
   lost() {},

@@ -49,7 +49,7 @@ export interface FrontDependencies {
   /** Derives lock tokens from Idempotency-Keys. */
   readonly keyedTokens: KeyedTokens;
   /** Returns the metrics in the text format of Prometheus. */
-  readonly metrics: () => Promise<string>;
+  readonly metrics: HttpSettings['metrics'];
   /** Returns this process's activity counters as JSON, with the samples of the last `historyMs`. */
   readonly activity: (historyMs?: number) => string;
   readonly shardOperations: ShardOperations;

@@ -2,10 +2,11 @@
  * The binary form of one forward: an op on its way to the process that owns its
  * slot (frame.ts).
  *
- *   forward  := waitedMs:u32 slot:u16 hash:u32 flags:u8 address? optional? request      little-endian
+ *   forward  := waitedMs:u32 slot:u16 hash:u32 flags:u8 address? optional? request firing?      little-endian
  *   address  := length:u8 bytes                                                 only for the audit trail
  *   optional := as in protocol/binary/optional-fields.ts, then session principal batch
  *   request  := as in protocol/binary/checked-request.ts, with the id of the forward
+ *   firing   := as in protocol/binary/firing.ts; present if the request's fourth byte is 1
  *
  * `flags` is as in op.ts, except that the `forwarded` bit means that `address` is present, and the top
  * bit means that `optional` is present. An address is sent only to processes that declare support for
@@ -14,6 +15,7 @@
 import { LIMITS } from '../../platform/limits.ts';
 import { Kind, KIND_FLAG_BITS, type Op, OpFlag } from '../../platform/op.ts';
 import { checkOptionRanges } from '../../protocol/acquire-options.ts';
+import { checkFiring } from '../../protocol/firing-checks.ts';
 import { copyBytes, type GrowingBytes } from '../../protocol/bytes.ts';
 import {
   isTokenLength,
@@ -26,12 +28,14 @@ import {
   readContext,
   writeContext,
 } from '../../protocol/binary/optional-fields.ts';
+import { FIRING_HEAD_BYTES, readFiring, writeFiring } from '../../protocol/binary/firing.ts';
 import { readOptions, writeOptions } from '../../protocol/binary/options.ts';
 
 const FORWARD_HEAD_BYTES = 11;
 const FLAGS = OpFlag.full | OpFlag.madeToken | OpFlag.events | KIND_FLAG_BITS;
 const HAS_OPTIONAL = 0x80;
 const HAS_ADDRESS = OpFlag.forwarded;
+const HAS_FIRING_AT = 3;
 const WAITED_MS_MAX = 0xffff_ffff;
 
 /** Appends `op` as a forward. */
@@ -50,8 +54,12 @@ export function writeForward(out: GrowingBytes, op: Op, id: number, waitedMs: nu
   if (!isPlain) writeOptional(out, op);
   const own = op.id;
   op.id = id;
-  writeCheckedRequest(out, op);
+  const requestAt = writeCheckedRequest(out, op);
   op.id = own;
+  if (!op.hasFiring) return;
+  out.ensure(FIRING_HEAD_BYTES + op.firingLength);
+  out.view.setUint8(requestAt + HAS_FIRING_AT, 1);
+  out.length = writeFiring(out.view, out.length, op);
 }
 
 function writeAddress(out: GrowingBytes, { addressBytes, addressAt, addressLength }: Op): void {
@@ -90,7 +98,14 @@ export function readForward(bytes: Uint8Array, view: DataView, at: number, end: 
   if ((op.flags & ~FLAGS) !== 0) return -1;
   // A generated token is returned in the response, so it must have 16 bytes and a kind in MAKES_TOKEN.
   if (op.flags & OpFlag.madeToken && (!MAKES_TOKEN.has(op.kind) || op.tokenLength !== 16)) return -1;
-  return next;
+  return next < 0 || bytes[request + HAS_FIRING_AT] === 0 ? next : readForwardedFiring(view, next, end, op);
+}
+
+/** Returns the end of the firing, or -1 if it is malformed. */
+function readForwardedFiring(view: DataView, at: number, end: number, op: Op): number {
+  if (at + FIRING_HEAD_BYTES > end) return -1;
+  const next = readFiring(view, at, op);
+  return next <= end && checkFiring(op) === '' ? next : -1;
 }
 
 /** Returns the end of the address, or -1 if it is malformed. */

@@ -25,7 +25,7 @@ const FIRST_CAPACITY = 1_024;
 const TOKEN_BYTES = 16;
 const NONE = -1;
 /** Read-only kinds, which the client can safely retry if no response arrives. */
-const READS: ReadonlySet<number> = new Set([Kind.get, Kind.verify, Kind.list]);
+const READS: ReadonlySet<number> = new Set([Kind.get, Kind.verify, Kind.list, Kind.jobGet]);
 /** `receivedAt` of a free index. */
 const FREE = Infinity;
 

@@ -10,6 +10,7 @@
  *   left       := leftMs:varint                          the previous record's time left; handover only
  *   joined     := slot:varint                            a slot of the previous session
  *   ended, keyed := ageMs:varint low:u32 high:u32        each oldest first
+ *   clock, job, firing                                   job-records.ts; a job's firings follow it, oldest first
  *   sum        := claims:varint ended:varint             last record of the last chunk
  *
  * Sessions and stubs come before the rows that are bound to them.
@@ -20,6 +21,8 @@ import { crc32 } from 'node:zlib';
 import { LIMITS } from '../../platform/limits.ts';
 import { ByteReader, JournalError } from './codec.ts';
 import { SLOT_MAX } from './effects.ts';
+import { readClock, readFiring, readJob } from './job-records.ts';
+import type { FiringRecord, JobRecord } from '../table/job-table.ts';
 import { SessionSlot } from '../session-state/session-slots.ts';
 import { ClaimRecord, readClaim, readStub } from './records.ts';
 
@@ -34,6 +37,9 @@ export const RecordKind = {
   delay: 7,
   joined: 8,
   keyed: 9,
+  clock: 12,
+  job: 13,
+  firing: 14,
 } as const;
 /** Flag of `joined`: the slot has locks of the session. */
 export const JOINED_ACTIVE = 0x10;
@@ -61,6 +67,11 @@ export interface CheckpointVisitor {
   /** The time that the last record has left. Called directly after that record. */
   left(leftMs: number): void;
   ended(low: number, high: number, ageMs: number, keyed: boolean): void;
+  /** The running time on which the keeps of firings count. */
+  clock(clockMs: number): void;
+  job(job: JobRecord): void;
+  /** A firing of the last job. */
+  firing(firing: FiringRecord): void;
 }
 
 /** @throws JournalError; then ignore everything that the visitor has received */
@@ -167,6 +178,16 @@ function readRecord(reader: ByteReader, totals: Totals, visitor: CheckpointVisit
     case RecordKind.sum:
       rejectFlags(reader, flags, headAt);
       return readSum(reader, totals, headAt);
+    case RecordKind.clock:
+      rejectFlags(reader, flags, headAt);
+      return visitor.clock(readClock(reader));
+    case RecordKind.job:
+      rejectFlags(reader, flags, headAt);
+      return visitor.job(readJob(reader));
+    case RecordKind.firing:
+      rejectFlags(reader, flags, headAt);
+      if (before !== kind && before !== RecordKind.job) reader.fail('a firing does not follow a job', headAt);
+      return visitor.firing(readFiring(reader, totals.counter));
     default:
       reader.fail(`unknown record kind ${kind}`, headAt);
   }

@@ -19,6 +19,8 @@ import {
 } from './checkpoint-reader.ts';
 import { ByteWriter, JournalError } from './codec.ts';
 import type { EndedTokens } from '../table/ended-tokens.ts';
+import { writeFiring, writeJob } from './job-records.ts';
+import type { FiringRecord, JobRecord, JobTable } from '../table/job-table.ts';
 import { SessionSlot } from '../session-state/session-slots.ts';
 import {
   CLAIM_BYTES_MAX,
@@ -117,6 +119,7 @@ export function encodeCheckpoint(
   for (const row of extras?.sessionSlots.keys() ?? []) putStub(chunks, slot, row, handOverAt);
   for (const row of slot.stubs()) putStub(chunks, slot, row, handOverAt);
   for (const row of slot.claims.rows()) claims += putLock(chunks, slot, row, handOverAt);
+  if (slot.jobs !== undefined) putJobs(chunks, slot.jobs, handOverAt);
   putEnded(chunks, RecordKind.ended, slot.ended, slot.tableIndex);
   if (extras !== undefined) putEnded(chunks, RecordKind.keyed, extras.endedKeyed, 0);
   const writer = chunks.record();
@@ -189,6 +192,19 @@ function ownerTtlMs(kind: RowKind, ttlMs: number): number {
   return kind === RowKind.delay ? ttlMs : ttlMs + ttlPadMs(ttlMs);
 }
 
+function putJobs(chunks: ChunkWriter, table: JobTable, handOverAt?: number): void {
+  const begin = (kind: number): ByteWriter => {
+    const writer = chunks.record();
+    writer.u8(kind);
+    return writer;
+  };
+  begin(RecordKind.clock).varint(handOverAt === undefined ? table.clockMs : table.clockAt(handOverAt));
+  for (const job of table.jobs.values()) {
+    writeJob(begin(RecordKind.job), job);
+    for (let one = job.oldest; one !== undefined; one = one.newer) writeFiring(begin(RecordKind.firing), one);
+  }
+}
+
 function putEnded(chunks: ChunkWriter, kind: number, ended: EndedTokens, table: number): void {
   ended.each(table, (low, high, ageMs) => {
     const writer = chunks.record();
@@ -221,6 +237,7 @@ class Loader implements CheckpointVisitor {
   private readonly direct: boolean;
   /** The row that was loaded last. */
   private row = 0;
+  private lastJob: JobRecord | undefined;
 
   constructor(slot: Slot, now: number, direct: boolean) {
     this.slot = slot;
@@ -273,6 +290,18 @@ class Loader implements CheckpointVisitor {
     const { slot, now } = this;
     if (keyed) slot.extras.endedKeyed.restore(0, low, high, ageMs, now);
     else slot.ended.restore(slot.tableIndex, low, high, ageMs, now);
+  }
+
+  clock(clockMs: number): void {
+    this.slot.jobTable().clockMs = clockMs;
+  }
+
+  job(job: JobRecord): void {
+    this.lastJob = job;
+  }
+
+  firing(firing: FiringRecord): void {
+    this.slot.jobTable().put(this.lastJob!, firing);
   }
 
   private load(record: ClaimRecord, kind: typeof RowKind.claim | typeof RowKind.waiter): void {

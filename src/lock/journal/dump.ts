@@ -9,6 +9,7 @@
 import { MODE_NAMES, Mode } from '../../platform/op.ts';
 import { readCheckpoint } from './checkpoint-reader.ts';
 import { ClearedFlag, type Effect, EffectKind, readEffects } from './effects.ts';
+import { describeFiring, describeJob, describeJobChange, type JobsDescription } from './job-dump.ts';
 import { decodeGroup } from './group-checkpoint.ts';
 import { fingerprintText } from '../table/ended-tokens.ts';
 import { SessionSlot } from '../session-state/session-slots.ts';
@@ -67,6 +68,7 @@ export type EffectDescription = { readonly slot: number; readonly number: number
   | ({ readonly effect: 'queued' } & ClaimDescription)
   | { readonly effect: 'raised'; readonly to: number }
   | ({ readonly effect: 'opened' } & StubDescription)
+  | ({ readonly effect: 'jobs' } & JobsDescription)
   | ({ readonly fencingToken: number; readonly hash: string } & (
       | { readonly effect: 'renewed'; readonly ttlMs: number; readonly metadata?: string }
       | { readonly effect: 'ended' | 'withdrawn' | 'closed'; readonly reason: string }
@@ -88,6 +90,7 @@ export type CheckpointDescription =
   | ({ readonly record: 'waiter'; readonly number: number } & ClaimDescription)
   | ({ readonly record: 'stub'; readonly number: number } & StubDescription)
   | { readonly record: 'joined'; readonly sessionSlot: number; readonly state: string }
+  | ({ readonly record: 'clock' | 'job' | 'firing' } & JobsDescription)
   | { readonly record: 'left'; readonly leftMs: number }
   | { readonly record: 'ended' | 'keyed'; readonly tokenFingerprint: string; readonly ageMs: number };
 
@@ -111,6 +114,9 @@ export function describeCheckpoint(chunks: readonly Uint8Array[]): CheckpointDes
     waiter: (claim) =>
       records.push({ record: 'waiter', number: claim.fencingToken, ...describeClaim(claim) }),
     delay: (claim) => numbered('delay', claim),
+    clock: (clockMs) => records.push({ record: 'clock', clockMs }),
+    job: (job) => records.push({ record: 'job', ...describeJob(job) }),
+    firing: (firing) => records.push({ record: 'firing', ...describeFiring(firing) }),
     left: (leftMs) => records.push({ record: 'left', leftMs }),
     ended: (low, high, ageMs, keyed) =>
       records.push({ record: keyed ? 'keyed' : 'ended', tokenFingerprint: hex(high) + hex(low), ageMs }),
@@ -126,6 +132,7 @@ function describeEffect(effect: Effect): EffectDescription {
   if (kind === EffectKind.queued) return { ...where, effect: 'queued', ...describeClaim(effect) };
   if (kind === EffectKind.opened) return { ...where, effect: 'opened', ...describeStub(effect) };
   if (kind === EffectKind.raised) return { ...where, effect: 'raised', to: effect.counter };
+  if (kind === EffectKind.jobs) return { ...where, effect: 'jobs', ...describeJobChange(effect.jobChange) };
   const meant = { fencingToken, hash: hex(effect.hash) };
   switch (kind) {
     case EffectKind.renewed:

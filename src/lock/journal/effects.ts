@@ -18,6 +18,7 @@
  *   downgraded := meant                                     an exclusive claim becomes shared
  *   adopted   := meant ttlMs:varint tokenLength:u8 token    a claim gets another token
  *   raised    := to:varint                                  the next effect has the number to + 1
+ *   jobs      := change                                     the records of firings: job-records.ts
  *   meant     := hash:u32 back:varint
  *
  * An effect states the result of a decision, not the request. So a replay needs none of
@@ -27,6 +28,14 @@
 import { LIMITS } from '../../platform/limits.ts';
 import type { Op } from '../../platform/op.ts';
 import { ByteReader, ByteWriter, JournalError, putVarint } from './codec.ts';
+import {
+  JOB_CHANGE_BYTES_MAX,
+  type JobChange,
+  JobChangeKind,
+  readJobChange,
+  type StoredJobChange,
+  writeJobChange,
+} from './job-records.ts';
 import type { SessionSlot } from '../session-state/session-slots.ts';
 import {
   CLAIM_BYTES_MAX,
@@ -45,6 +54,7 @@ import {
 } from './records.ts';
 import { EndReason, WithdrawReason, RowKind } from '../table/row-kinds.ts';
 import type { Slot } from '../slot.ts';
+import type { FiringEvent } from './trail.ts';
 import type { TrailWriter } from './trail-writer.ts';
 
 export const ENTRY_VERSION = 1;
@@ -65,6 +75,7 @@ export const EffectKind = {
   downgraded: 12,
   adopted: 13,
   raised: 14,
+  jobs: 15,
 } as const;
 
 export const ClearedFlag = {
@@ -85,17 +96,19 @@ const EFFECT_ONE_MAX = HEAD_BYTES_MAX + CLAIM_BYTES_MAX;
 
 /** The maximum size of the effect for a waiter that is granted or leaves, or for a claim that expires. */
 export const SHORT_EFFECT_BYTES_MAX = HEAD_BYTES_MAX + 4 + 8;
+export const JOB_EFFECT_BYTES_MAX = HEAD_BYTES_MAX + JOB_CHANGE_BYTES_MAX;
 export const JOINED_BYTES_MAX = SHORT_EFFECT_BYTES_MAX + 3;
 
-/** The most bytes that one op appends itself: a jump, the stub of a session, the stub of a batch, and a claim. */
-export const OWN_BYTES_MAX = RAISED_BYTES_MAX + EFFECT_ONE_MAX + 2 * (HEAD_BYTES_MAX + STUB_BYTES_MAX);
+/** The most bytes that one op appends itself: a jump, and a claim with the stubs of a session and a batch, or its firing. */
+export const OWN_BYTES_MAX =
+  RAISED_BYTES_MAX + EFFECT_ONE_MAX + Math.max(2 * (HEAD_BYTES_MAX + STUB_BYTES_MAX), JOB_EFFECT_BYTES_MAX);
 
 /**
- * The space that one op needs: its own effects, and the ends of an expired claim,
+ * The space that one op needs: its own effects, and the ends of an expired claim and its firing,
  * session, batch and delay. There may be thousands of other expired claims and
  * waiting clients. They are handled while there is space, and the rest later.
  */
-export const EFFECT_BYTES_MAX = OWN_BYTES_MAX + 4 * SHORT_EFFECT_BYTES_MAX;
+export const EFFECT_BYTES_MAX = OWN_BYTES_MAX + 4 * SHORT_EFFECT_BYTES_MAX + JOB_EFFECT_BYTES_MAX;
 
 /** The entry that is being filled. One object is reused: `reset` begins the next entry in the same bytes. */
 export class EffectWriter extends ByteWriter {
@@ -300,6 +313,14 @@ export class EffectWriter extends ByteWriter {
     this.count += slots.length;
   }
 
+  /** Call this before the change is applied. Without an `event`, the audit trail doesn't show it. */
+  jobsChanged(slot: Slot, change: JobChange, event: FiringEvent | undefined): void {
+    if (event === undefined || change.kind === 'clock') this.trail?.none(slot);
+    else this.trail?.firing(slot, change, event);
+    this.begin(EffectKind.jobs | JobChangeKind[change.kind], slot, slot.counter, JOB_EFFECT_BYTES_MAX);
+    writeJobChange(this, change, slot.jobTable().clockMs);
+  }
+
   private meant(head: number, slot: Slot, row: number, more = 0): void {
     const { claims } = slot;
     this.begin(head, slot, slot.counter, SHORT_EFFECT_BYTES_MAX + more);
@@ -335,6 +356,8 @@ export class Effect extends ClaimRecord {
   /** For `joined`. */
   joinedSlot = 0;
   joinedState: SessionSlot = 0;
+  /** For `jobs`. */
+  jobChange: StoredJobChange = { kind: 'clock', clockMs: 0 };
 }
 
 const effect = new Effect();
@@ -421,6 +444,9 @@ function readEffect(): void {
       readMeant();
       effect.joinedSlot = reader.varint('slot', 0, SLOT_MAX);
       effect.joinedState = flags === 0 ? 0 : 1;
+      return;
+    case EffectKind.jobs:
+      effect.jobChange = readJobChange(reader, flags, effect.number);
       return;
     default:
       reader.fail(`unknown effect kind ${effect.kind}`, headAt);

@@ -7,6 +7,7 @@ import { LIMITS, ttlPadMs } from '../../platform/limits.ts';
 import { Mode } from '../../platform/op.ts';
 import { JournalError } from './codec.ts';
 import { ClearedFlag, type Effect, EffectKind, readEffects } from './effects.ts';
+import { applyJobChange } from './job-records.ts';
 import { holdersOf } from '../lock-view.ts';
 import type { ClaimRecord } from './records.ts';
 import { withRepairedLabels } from './session-labels.ts';
@@ -121,6 +122,9 @@ function applyEffect(slot: Slot, effect: Effect, now: number): string {
       return contradictionOf(loadRow(slot, effect, RowKind.claim));
     case EffectKind.queued:
       return contradictionOf(loadRow(slot, effect, RowKind.waiter));
+    case EffectKind.jobs:
+      slot.jobTable().clockMs = effect.jobChange.clockMs;
+      return applyJobChange(slot.jobTable(), effect.jobChange) ? '' : 'drops a firing that has no record';
     case EffectKind.opened:
       return loadStub(slot, effect) === 0 ? 'opens a session or batch that is already open' : '';
   }

@@ -5,6 +5,7 @@
 import { LIMITS } from '../../platform/limits.ts';
 import { Mode, type Op } from '../../platform/op.ts';
 import { ByteWriter } from './codec.ts';
+import { type JobChange, writeLatin1 } from './job-records.ts';
 import { holdersOf } from '../lock-view.ts';
 import { beginsLikeId, hasLostPrincipal } from './session-labels.ts';
 import type { Slot } from '../slot.ts';
@@ -12,6 +13,7 @@ import { EndReason, RowKind, WithdrawReason } from '../table/row-kinds.ts';
 import { sessionIdAt, sessionIdLength } from '../table/stubs.ts';
 import { boundRowsOf } from '../transitions.ts';
 import {
+  type FiringEvent,
   GRANT_UNKNOWN,
   JUST_GRANTED,
   TRAIL_CLOCK_MS,
@@ -36,7 +38,7 @@ const RECORD_BYTES_MAX =
   LIMITS.ownerBytesMax +
   2 * LIMITS.principalBytesMax +
   LIMITS.tokenBytesMax +
-  LIMITS.reasonBytesMax;
+  Math.max(LIMITS.reasonBytesMax, LIMITS.firingKeyBytesMax);
 
 const WITHDRAWN = {
   [WithdrawReason.released]: TrailWhy.released,
@@ -181,6 +183,40 @@ export class TrailWriter {
     this.writeEach(slot, boundRowsOf(slot, row), (one, unfinished) =>
       this.write(slot, one, TrailKind.granted, slot.claims.effectiveTtlMs(one), TrailWhy.none, unfinished),
     );
+  }
+
+  firing(slot: Slot, change: Exclude<JobChange, { kind: 'clock' }>, event: FiringEvent): void {
+    const { out, op } = this;
+    const jobKey = change.kind === 'dropped' ? change.jobKey : change.job.key;
+    const { key, owner, attempts } =
+      change.kind === 'dropped' ? { ...change, owner: '', attempts: 0 } : change.firing;
+    const [principal, by] = event.claim === 0 ? ['', event.principal] : [event.principal, ''];
+    // A firing may start, or be lost, during somebody else's request.
+    const isOwn = event.why !== TrailWhy.started && event.why !== TrailWhy.firingLost;
+    const addressLength = isOwn ? (op?.addressLength ?? 0) : 0;
+    out.u8(
+      TrailKind.firing | (owner === '' ? 0 : TrailFlag.owner) | (principal === '' ? 0 : TrailFlag.principal),
+    );
+    out.varint(slot.number);
+    out.varint(slot.counter);
+    out.u8(
+      TrailMore.why |
+        TrailMore.reason |
+        (by === '' ? 0 : TrailMore.by) |
+        (addressLength === 0 ? 0 : TrailMore.address),
+    );
+    out.varint(event.claim === 0 ? 0 : slot.counter - event.claim);
+    out.varint(Math.min(attempts, 0xffff_ffff));
+    out.varint(jobKey.length);
+    if (owner !== '') out.varint(owner.length);
+    if (principal !== '') out.u8(principal.length);
+    out.u8(event.why);
+    out.varint(key.length);
+    if (by !== '') out.u8(by.length);
+    if (addressLength > 0) out.u8(addressLength);
+    writeLatin1(out, jobKey + owner + principal + key + by);
+    if (addressLength > 0) out.copy(op!.addressBytes, op!.addressAt, addressLength);
+    this.sealIfFull();
   }
 
   /** The buffer for the next record. After writing a record directly, call `sealIfFull`. */

@@ -38,6 +38,8 @@ export const TrailKind = {
   downgraded: 10,
   /** The slot's counter jumps. It has no event, and its body is `to:varint`. */
   raised: 11,
+  /** Its `value` is the number of attempts, its `reason` the key, and its `why` what happened. */
+  firing: 13,
 } as const;
 export type TrailKind = (typeof TrailKind)[keyof typeof TrailKind];
 
@@ -53,8 +55,24 @@ export const TrailWhy = {
   lost: 6,
   ended: 7,
   expired: 8,
+  // The rest are for firings.
+  started: 16,
+  succeeded: 17,
+  failed: 18,
+  firingLost: 19,
+  skipped: 20,
+  reset: 21,
 } as const;
 export type TrailWhy = (typeof TrailWhy)[keyof typeof TrailWhy];
+
+/** What the audit trail shows about a change of a firing's record. */
+export interface FiringEvent {
+  readonly why: TrailWhy;
+  /** The fencing token of the attempt, or 0 for an admin's change. */
+  readonly claim: number;
+  /** That of the attempt, or of the admin. One character per byte. */
+  readonly principal: string;
+}
 
 export const TrailFlag = {
   kind: 0x0f,
@@ -94,6 +112,8 @@ export class TrailRecord {
   fencingToken = 0;
   /** For granted, renewed, downgraded, queued and sessionOpened. */
   ttlMs = 0;
+  /** For firing. */
+  attempts = 0;
   /** For released, expired and forced; −1: not known. */
   heldMs = -1;
   mode = 0;
@@ -115,6 +135,8 @@ const KEY_BYTES_MAX = 1_024;
 const VALUE_MAX = 0xffff_ffff;
 /** The latest time that a Date can hold. */
 const TIME_MS_MAX = 8.64e15;
+const KINDS = new Set<number>(Object.values(TrailKind));
+const WHYS = new Set<number>(Object.values(TrailWhy));
 const record = new TrailRecord();
 const reader = new ByteReader(record.bytes, 0, 0);
 
@@ -146,7 +168,7 @@ function readRecord(clock: number): void {
   const headAt = reader.at;
   const head = reader.u8();
   record.kind = (head & TrailFlag.kind) as TrailKind;
-  if (record.kind > TrailKind.raised || head > 0x7f) reader.fail('unknown kind of record', headAt);
+  if (!KINDS.has(record.kind) || head > 0x7f) reader.fail('unknown kind of record', headAt);
   record.isUnfinished = (head & TrailFlag.unfinished) !== 0;
   record.slot = reader.varint('slot', 0, SLOT_MAX);
   record.number = reader.varint('number', 1, Number.MAX_SAFE_INTEGER);
@@ -165,7 +187,9 @@ function readBody(head: number, clock: number): void {
   record.fencingToken = record.number - reader.varint('back', 0, record.number - 1);
   const value = reader.varint('value', 0, VALUE_MAX);
   const isEnd = kind === TrailKind.released || kind === TrailKind.expired || kind === TrailKind.forced;
-  record.ttlMs = isEnd ? 0 : value;
+  const isFiring = kind === TrailKind.firing;
+  record.ttlMs = isEnd || isFiring ? 0 : value;
+  record.attempts = isFiring ? value : 0;
   record.heldMs = isEnd ? heldMs(value, clock) : -1;
   record.keyLength = reader.varint('keyLength', 1, KEY_BYTES_MAX);
   record.ownerLength = head & TrailFlag.owner ? reader.varint('ownerLength', 1, LIMITS.ownerBytesMax) : 0;
@@ -174,7 +198,8 @@ function readBody(head: number, clock: number): void {
   record.permits = has(TrailMore.permits) ? reader.varint('permits', 2, record.limit) : 1;
   record.why = has(TrailMore.why) ? readWhy() : TrailWhy.none;
   record.sessionLength = has(TrailMore.session) ? reader.u8() : 0;
-  record.reasonLength = has(TrailMore.reason) ? reader.varint('reasonLength', 1, LIMITS.reasonBytesMax) : 0;
+  const reasonMax = isFiring ? LIMITS.firingKeyBytesMax : LIMITS.reasonBytesMax;
+  record.reasonLength = has(TrailMore.reason) ? reader.varint('reasonLength', 1, reasonMax) : 0;
   record.byLength = has(TrailMore.by) ? reader.u8() : 0;
   record.addressLength = has(TrailMore.address) ? readAddressLength() : 0;
   record.keyAt = reader.skip(
@@ -215,7 +240,7 @@ function readAddressLength(): number {
 
 function readWhy(): TrailWhy {
   const why = reader.u8();
-  if (why < TrailWhy.waited || why > TrailWhy.expired) reader.fail(`unknown reason ${why}`, reader.at - 1);
+  if (why === TrailWhy.none || !WHYS.has(why)) reader.fail(`unknown reason ${why}`, reader.at - 1);
   return why as TrailWhy;
 }
 

@@ -2,7 +2,8 @@
  * Takes back effects that were decided but may never be committed, newest first. An effect says which row it
  * added, and `EffectWriter.oldRows` has the rows that it changed or removed.
  *
- * Rare effects can't be undone: forced releases, adoptions, lock delays, and changes of existing sessions and atomic batches.
+ * Rare effects can't be undone: forced releases, adoptions, lock delays, changes of existing sessions and atomic
+ * batches, and records of firings.
  */
 import type { Slot } from '../slot.ts';
 import { RowKind, WithdrawReason } from '../table/row-kinds.ts';
@@ -16,7 +17,7 @@ export interface DecidedEntry {
   readonly oldRows: Uint8Array | undefined;
 }
 
-type Step = Pick<Effect, 'kind' | 'number' | 'counter' | 'hash' | 'fencingToken' | 'reason'>;
+type Step = Pick<Effect, 'kind' | 'number' | 'counter' | 'hash' | 'fencingToken' | 'reason' | 'jobChange'>;
 
 interface SlotLog {
   readonly steps: Step[];
@@ -38,9 +39,9 @@ export class UndoLog {
         effects,
         0,
         effects.length,
-        ({ slot, kind, number, counter, hash, fencingToken, reason }) => {
+        ({ slot, kind, number, counter, hash, fencingToken, reason, jobChange }) => {
           if (!this.logs.has(slot)) this.logs.set(slot, { steps: [], oldRows: new Map() });
-          this.logs.get(slot)!.steps.push({ kind, number, counter, hash, fencingToken, reason });
+          this.logs.get(slot)!.steps.push({ kind, number, counter, hash, fencingToken, reason, jobChange });
         },
       );
       if (oldRows === undefined) continue;
@@ -70,6 +71,8 @@ export class UndoLog {
 function undoStep(slot: Slot, step: Step, { oldRows }: SlotLog): boolean {
   const { kind, number, hash, fencingToken, reason } = step;
   if (kind === EffectKind.raised) return true;
+  // That running time has passed anyway, and each later effect on the records sets the clock again.
+  if (kind === EffectKind.jobs) return step.jobChange.kind === 'clock';
   const row = slot.findFenced(hash | 0, kind === EffectKind.promoted ? number : fencingToken);
   switch (kind) {
     case EffectKind.opened:

@@ -19,6 +19,8 @@
  * collected. The covers show whether all pages together have a gap, or whether two pages
  * include the same slot.
  *
+ * In a page of jobs, an entry has `length:u16 json`, the job's last firing, in place of the state.
+ *
  * The page for a `sessions` query has a filter (session-filter.ts) in place of entries, and the top bit of `next`.
  *
  * The request is a list query (queries.ts), whose `queriedShard` is the index of the shard in the shards file.
@@ -75,6 +77,17 @@ export function beginListEntry(
   page.length = writeStateHead(page, stateAt, state);
   state.entriesAt = page.length;
   page.view.setUint32(4, page.view.getUint32(4, true) + 1, true);
+}
+
+export function addJobEntry(page: GrowingBytes, slot: number, key: Uint8Array, last: Uint8Array): void {
+  page.ensure(ENTRY_HEAD_BYTES + key.length + 2 + last.length);
+  const { view, bytes, length } = page;
+  view.setUint16(length, slot, true);
+  view.setUint16(length + 2, key.length, true);
+  const lastAt = copyBytes(key, 0, key.length, bytes, length + ENTRY_HEAD_BYTES);
+  view.setUint16(lastAt, last.length, true);
+  page.length = copyBytes(last, 0, last.length, bytes, lastAt + 2);
+  view.setUint32(4, view.getUint32(4, true) + 1, true);
 }
 
 /** Call for each holder at the end of an entry. */
@@ -183,6 +196,15 @@ export function readListEntry(
   state.permitsAt = lengthAndFlag & HAS_PERMITS ? next : 0;
   const sessionsAt = state.permitsAt === 0 ? next : need(next, state.holderCount * PERMITS_BYTES, end);
   return page.hasSessions ? readSessions(source, sessionsAt, end, page, state.holderCount) : sessionsAt;
+}
+
+/** Like `readListEntry`. The job's last firing is from `page.stateAt` to the offset that is returned. */
+export function readJobEntry({ view }: ByteSource, at: number, end: number, page: ListPage): number {
+  page.keyAt = need(at, ENTRY_HEAD_BYTES, end);
+  page.slot = view.getUint16(at, true);
+  page.keyLength = view.getUint16(at + 2, true);
+  page.stateAt = need(page.keyAt + page.keyLength, 2, end);
+  return need(page.stateAt, view.getUint16(page.stateAt - 2, true), end);
 }
 
 function readSessions(

@@ -5,6 +5,7 @@
  *   type      token                             other fields                               response
  *   list      none, or 0:u24 `withSessions`     key, owner, metadata, argument and ttlMs   page.ts
  *   list      0:u40, with a `sessionFilter`      the same; the filter ends the metadata     page.ts
+ *   jobs      0:u56                             key, metadata, argument and ttlMs          page.ts
  *   sessions  0:u48                             owner                                      page.ts
  *   activity  log2(historyMs):u8, or 0                                                     activity.ts
  *   relay     0:u16                             metadata: the call                         activity.ts
@@ -39,6 +40,11 @@ export interface ListQuery {
   readonly sessionFilter?: Uint8Array | undefined;
 }
 
+/** One page of the listing of jobs. */
+export interface JobsQuery extends Pick<ListQuery, 'prefix' | 'cursor' | 'limit'> {
+  readonly type: 'jobs';
+}
+
 /** The sessions of an owner, as a filter. */
 export interface SessionsQuery {
   readonly type: 'sessions';
@@ -52,7 +58,7 @@ export interface BusiestQuery extends TopQuery {
 }
 
 /** A worker scans its slots for these. */
-export type ScanQuery = ListQuery | SessionsQuery | BusiestQuery;
+export type ScanQuery = ListQuery | JobsQuery | SessionsQuery | BusiestQuery;
 
 /** The front of the other process responds to the last two. */
 export type Query =
@@ -67,6 +73,7 @@ const TYPES_BY_TOKEN_LENGTH: Partial<Record<number, Query['type']>> = {
   2: 'relay',
   4: 'top',
   6: 'sessions',
+  7: 'jobs',
 };
 const WITH_SESSIONS: Uint8Array = new Uint8Array(3);
 const WITH_FILTER: Uint8Array = new Uint8Array(5);
@@ -99,6 +106,8 @@ export function readQuery(op: Op): Query {
         sessionFilter: hasFilter ? metadata.subarray(keyLength) : undefined,
       };
     }
+    case 'jobs':
+      return { type, prefix, cursor: { slot: op.argument, key: metadata }, limit: op.ttlMs };
     case 'sessions':
       return { type, owner: string(op.ownerAt, op.ownerLength) };
     case 'activity':
@@ -127,6 +136,10 @@ export function queryOp(query: Query, op = new Op()): Op {
         owner: query.owner,
         metadata: Buffer.concat([query.cursor.key, query.sessionFilter ?? NONE]),
       });
+    case 'jobs':
+      op.ttlMs = query.limit;
+      op.argument = op.slot = query.cursor.slot;
+      return withStrings(op, { key: query.prefix, token: new Uint8Array(7), metadata: query.cursor.key });
     case 'sessions':
       return withStrings(op, { token: new Uint8Array(6), owner: query.owner });
     case 'activity': {

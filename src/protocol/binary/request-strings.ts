@@ -3,9 +3,11 @@
  * when it needs strings that are not in the frame: the caller's namespace and principal, or a generated
  * token.
  */
+import { LIMITS } from '../../platform/limits.ts';
 import { Kind, type Op, OpFlag, SESSION_KEY } from '../../platform/op.ts';
 import { copyBytes } from '../bytes.ts';
 import type { CallerBytes } from '../caller.ts';
+import { FIRING_KEY } from '../firing-checks.ts';
 import { Scratch } from '../scratch.ts';
 import { makeToken } from '../token.ts';
 import {
@@ -92,6 +94,15 @@ function setKey(op: Op, caller: CallerBytes, keyLength: number): void {
   op.principalAt = scratch.length;
   op.principalLength = caller.principal.length;
   scratch.append(caller.principal);
+}
+
+/** Adds the firing's key, which is still in the frame, to an op whose strings were copied. Returns '' or an error. */
+export function copyFiring(frame: DataView, op: Op): string {
+  const { firingAt, firingLength } = op;
+  if (firingLength > LIMITS.firingKeyBytesMax) return FIRING_KEY;
+  op.firingAt = scratch.length;
+  scratch.appendPart(frame, firingAt, firingAt + firingLength);
+  return '';
 }
 
 /** Adds a generated token to an op whose strings were copied. */

@@ -4,7 +4,8 @@
  *   frame   := request*                               little-endian
  *   request := size:u16 op:u8 flags:u8 id:u32 body    size counts the whole request
  *     acquire (1) := ttlMs:u32 nameLength:u16 tokenLength:u8 ownerLength:u16 metadataLength:u16 optional?
- *                    name token owner metadata (session idempotencyKey)?
+ *                    name token owner metadata (session idempotencyKey)? firing?
+ *       firing    := key keepMs:u32 keyLength:u16
  *       optional  := options sessionLength:u8 idempotencyKeyLength:u8          options as in options.ts
  *     renew   (2) := ttlMs:u32 nameLength:u16 tokenLength:u8 metadataLength:u16 name token metadata
  *     release (3) := nameLength:u16 tokenLength:u8 name token
@@ -28,12 +29,14 @@ import { readU64 } from '../bytes.ts';
 import type { CallerBytes } from '../caller.ts';
 import { REQUEST_HEAD_BYTES } from './checked-request.ts';
 import type { KeyedTokens } from '../keyed-token.ts';
+import { checkFiring } from '../firing-checks.ts';
 import { OPTIONS_BYTES_MIN, readOptions } from './options.ts';
 import {
   checkLockToken,
   checkStrings,
   addGeneratedToken,
   LENGTHS,
+  copyFiring,
   copySession,
   copyStrings,
   addToken,
@@ -49,7 +52,17 @@ import {
 } from '../field-checks.ts';
 
 /** Flags of a request in the binary format; OpFlag has other values. */
-const Flag = { labels: 1, optional: 2, events: 4, cached: 8, sentOnce: 16 } as const;
+const Flag = {
+  labels: 1,
+  optional: 2,
+  events: 4,
+  cached: 8,
+  sentOnce: 16,
+  firing: 32,
+  succeeded: 32,
+  failed: 64,
+} as const;
+const FIRING_TAIL_BYTES = 6;
 const ACQUIRE_BYTES = 19;
 /** The lengths of the session id and the Idempotency-Key, which follow the options. */
 const OPTIONAL_LENGTHS_BYTES = 2;
@@ -140,6 +153,7 @@ export function parseRequest(
     if (flags & Flag.events) op.flags |= OpFlag.events;
     if (flags & Flag.cached) op.set(KindFlag.cached);
     if (flags & Flag.sentOnce) op.set(KindFlag.sentOnce);
+    if (flags >= Flag.firing) return parseWithFiring(view, at, flags, op, caller, keyedTokens);
   }
   op.keyAt = at + fixed;
   const error = parseBody(view, at, size, flags, op, caller, keyedTokens);
@@ -150,9 +164,37 @@ export function parseRequest(
 
 const SHORT = 'the request is shorter than the fixed fields of its op';
 
+/** Parses an acquire that names a firing, or a release with an outcome. */
+function parseWithFiring(
+  view: DataView,
+  at: number,
+  flags: number,
+  op: Op,
+  caller: CallerBytes,
+  keyedTokens: KeyedTokens | undefined,
+): string {
+  const { bytes } = op;
+  let end = at + view.getUint16(at, true);
+  op.keyAt = at + FIXED_BYTES[op.kind];
+  if (op.kind === Kind.release) {
+    if (flags & Flag.succeeded && flags & Flag.failed) return 'a release has only one outcome';
+    op.set(flags & Flag.succeeded ? KindFlag.succeeded : KindFlag.failed);
+  } else {
+    const length = view.getUint16(end - 2, true);
+    const keepMs = view.getUint32(end - FIRING_TAIL_BYTES, true);
+    end -= FIRING_TAIL_BYTES + length;
+    if (end < op.keyAt) return LENGTHS;
+    op.setFiring(end, length, keepMs);
+  }
+  const error = parseBody(view, at, end - at, flags, op, caller, keyedTokens);
+  if (error !== '') return error;
+  if (op.bytes === bytes) copyStrings(view, op, caller);
+  return op.hasFiring ? copyFiring(view, op) || checkFiring(op) : '';
+}
+
 function flagsOf(kind: number, hasSentOnce: boolean): number {
-  if (kind === Kind.acquire) return Flag.labels | Flag.optional | Flag.events;
-  if (kind === Kind.release) return hasSentOnce ? Flag.sentOnce : 0;
+  if (kind === Kind.acquire) return Flag.labels | Flag.optional | Flag.events | Flag.firing;
+  if (kind === Kind.release) return Flag.succeeded | Flag.failed | (hasSentOnce ? Flag.sentOnce : 0);
   if (kind === Kind.get) return Flag.cached;
   if (kind === Kind.downgrade) return Flag.labels;
   return kind === Kind.renew || kind === Kind.adopt ? Flag.labels | Flag.events : 0;

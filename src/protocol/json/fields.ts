@@ -52,6 +52,8 @@ const WATCH = (1 << Kind.watch) | (1 << Kind.cancel);
 const OPEN = 1 << Kind.sessionOpen;
 const SESSION = (1 << Kind.sessionRenew) | (1 << Kind.sessionEnd) | (1 << Kind.sessionGet);
 const FORCE = 1 << Kind.force;
+const RESET = 1 << Kind.jobReset;
+const SKIP = 1 << Kind.jobSkip;
 
 /** For each field, a bit set of the op kinds that accept it. */
 const BODY: Readonly<Record<string, number>> = {
@@ -63,6 +65,9 @@ const BODY: Readonly<Record<string, number>> = {
   sessionId: ACQUIRE | OPEN,
   lockToken: ACQUIRE | VERIFY,
   fencingToken: VERIFY,
+  firing: ACQUIRE,
+  keepMs: ACQUIRE | SKIP,
+  key: RESET | SKIP,
   /** These two are query parameters of a GET. */
   consistency: GET,
   waiters: GET,
@@ -76,6 +81,7 @@ const SOCKET: Readonly<Record<string, number>> = {
   idempotencyKey: ACQUIRE,
   fencingToken: VERIFY | FORCE,
   reason: FORCE,
+  outcome: RELEASE,
 };
 
 /** Returns '' if an op of this kind accepts `field` from this source, and an error message otherwise. */

@@ -14,6 +14,7 @@ import {
 } from '../acquire-options.ts';
 import { ANONYMOUS, type CallerBytes } from '../caller.ts';
 import { fieldRejection, type Fields, type FieldSource } from './fields.ts';
+import { checkFiringKey, findFiringConflict } from '../firing-checks.ts';
 import { type JsonScan, ScannedText } from './scan.ts';
 import type { KeyedTokens } from '../keyed-token.ts';
 import { Scratch } from '../scratch.ts';
@@ -81,6 +82,7 @@ export class OpBuilder {
   begin(kind: number, pointer: string, caller: CallerBytes): void {
     const { op } = this;
     op.clear();
+    op.keepMs = 0;
     op.bytes = this.scratch.bytes;
     op.kind = kind;
     op.flags = RETURNS_CLAIM & (1 << kind) ? OpFlag.full : 0;
@@ -168,6 +170,12 @@ export class OpBuilder {
     }
   }
 
+  /** Sets what a release reports about its firing. */
+  outcome(value: unknown, pointer: string): void {
+    if (value === 'succeeded' || value === 'failed') this.op.set(KindFlag[value]);
+    else this.problem(pointer, 'must be succeeded or failed');
+  }
+
   /** Reads all fields except those in `skip`, which the caller has read. */
   fields(fields: Fields, source: FieldSource, skip: readonly string[]): void {
     for (const field of Object.keys(fields)) {
@@ -218,6 +226,8 @@ export class OpBuilder {
       }
     } else if (op.kind === Kind.force && op.metadataLength === 0) {
       this.problem(this.at('reason'), 'missing: why the lock is released by force');
+    } else if ((op.kind === Kind.jobReset || op.kind === Kind.jobSkip) && !op.hasFiring) {
+      this.problem(this.at('key'), 'missing: the key of the firing');
     } else if (op.isCachedRead && op.has(KindFlag.waiters)) {
       // The cache does not store waiters, and a strong read always satisfies a cached one.
       op.set(KindFlag.cached, false);
@@ -256,6 +266,10 @@ export class OpBuilder {
     const conflict = findOptionConflict(op);
     if (conflict !== undefined) this.problem(this.at(conflict.name), conflict.detail);
     dropDefaultPermits(op);
+    if (op.hasFiring) {
+      const detail = findFiringConflict(op);
+      if (detail !== '') this.problem(this.at('firing'), detail);
+    } else if (op.keepMs !== 0) this.problem(this.at('keepMs'), 'only a firing can have keepMs');
     if (op.sessionLength !== 0 && op.ttlMs !== 0) {
       this.problem(this.at('ttlMs'), 'a claim in a session lasts as long as the session and has no ttlMs');
     }
@@ -336,6 +350,13 @@ export class OpBuilder {
         return this.reason(value, pointer);
       case 'fencingToken':
         return this.fencingToken(value, pointer);
+      case 'firing':
+      case 'key':
+        return this.firing(value, pointer);
+      case 'keepMs':
+        return this.keep(value, pointer);
+      case 'outcome':
+        return this.outcome(value, pointer);
       case 'consistency':
         if (value === 'cached') this.op.set(KindFlag.cached);
         else if (value !== 'strong') this.problem(pointer, 'must be strong or cached');
@@ -397,6 +418,20 @@ export class OpBuilder {
     const error = checkInteger('ttlMs', value, LIMITS.ttlMsMin, LIMITS.ttlMsMax);
     if (error !== '') this.problem(pointer, error);
     else this.op.ttlMs = value as number;
+  }
+
+  private firing(value: unknown, pointer: string): void {
+    const at = this.scratch.length;
+    const length = this.scratch.put(value, LIMITS.firingKeyBytesMax);
+    const error = checkFiringKey(this.scratch.bytes, at, length);
+    if (error !== '') this.problem(pointer, error);
+    else this.op.setFiring(at, length, this.op.keepMs);
+  }
+
+  private keep(value: unknown, pointer: string): void {
+    const error = checkInteger('keepMs', value, LIMITS.ttlMsMin, LIMITS.ttlMsMax);
+    if (error !== '') this.problem(pointer, error);
+    else this.op.keepMs = value as number;
   }
 
   private owner(value: unknown, pointer: string): void {

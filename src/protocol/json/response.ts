@@ -39,12 +39,13 @@ const DETAILS: Readonly<Record<ErrorCode, string>> = {
   mode_conflict: 'The lock is in use in another mode or with another limit.',
   session_bound: 'The claim lasts as long as its session. Renew the session instead.',
   cancelled: 'The wait was cancelled.',
+  already_succeeded: 'This firing has succeeded, so it must not run again. Nothing was granted.',
   not_held: 'No claim on this lock has this token: it has expired, was released, or never existed.',
   session_ended: 'The session has ended together with its locks, or it never existed.',
   too_large: 'The request is too large.',
   unsupported_media_type: 'The body must be application/json in UTF-8.',
   idempotency_mismatch:
-    'This token or Idempotency-Key belongs to a claim with a different mode, limit, permits or session, or to another client. ' +
+    'This token or Idempotency-Key belongs to a claim with a different mode, limit, permits, session or firing, or to another client. ' +
     'Use a new one for each attempt.',
   rate_limited: 'Too many requests. Try again after retryAfterMs.',
   quota_exceeded: 'The quota is exhausted. Nothing was changed.',
@@ -92,6 +93,8 @@ export function renderOutcome(source: ByteSource, response: OpResponse, request:
       return renderState(source, response, request.quotedName);
     case Kind.verify:
       return response.current ? `"current":true,${renderVerified(response)}` : '"current":false';
+    case Kind.jobGet:
+      return `"name":${request.quotedName},${decodeText(response.detailBytes, response.detailAt, response.detailLength)}`;
     case Kind.force:
       return `"released":${response.queueLength}`;
     case Kind.sessionOpen:

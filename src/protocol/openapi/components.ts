@@ -1,6 +1,7 @@
 /** The named schemas of the OpenAPI document. Routes refer to request and response bodies by these names. */
 import * as z from 'zod';
 import { claim, session } from '../claim-fields.ts';
+import * as jobs from './job-schemas.ts';
 import * as schemas from './schemas.ts';
 
 export const COMPONENTS = {
@@ -13,6 +14,10 @@ export const COMPONENTS = {
   Claim: claim,
   LockState: schemas.lockState,
   LockList: schemas.lockList,
+  Job: jobs.job,
+  JobList: jobs.jobList,
+  ResetBody: jobs.resetBody,
+  SkipBody: jobs.skipBody,
   TopLocks: schemas.topLocks,
   TopHistory: schemas.topHistory,
   Verdict: schemas.verdict,

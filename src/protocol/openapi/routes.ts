@@ -16,7 +16,7 @@ export const METHODS = ['GET', 'POST', 'PUT', 'DELETE'] as const;
 
 export interface Route {
   readonly method: (typeof METHODS)[number];
-  /** A fixed path, or one that begins with `/v1/locks/{name}` or `/v1/sessions/{id}`. */
+  /** A fixed path, or one that begins with `/v1/locks/{name}`, `/v1/jobs/{name}` or `/v1/sessions/{id}`. */
   readonly path: string;
   readonly summary: string;
   readonly description?: string;
@@ -62,6 +62,7 @@ const ACQUIRE_ERRORS: readonly ErrorCode[] = [
   'idempotency_mismatch',
   'quota_exceeded',
   'queue_full',
+  'already_succeeded',
   'mixed_versions',
 ];
 const TOP_ERRORS: readonly ErrorCode[] = [...COMMON_ERRORS, 'draining'];
@@ -86,6 +87,12 @@ const ID_IN_PATH = 'Deprecated, because proxies log the secret id. Send it in th
 const PREFIX = query('prefix', jsonSchema(schemas.text(0, LIMITS.nameBytesMax)));
 const FLAG = { type: 'string', enum: ['true', 'false'], default: 'false' };
 const CURSOR = 'The nextCursor of the previous page';
+const LIST_CURSOR = query('cursor', { type: 'string', pattern: '^[A-Za-z0-9_-]{3,800}$' }, CURSOR);
+const OUTCOME = query(
+  'outcome',
+  { type: 'string', enum: ['succeeded', 'failed'] },
+  "Records the outcome of the claim's firing. Not allowed with force",
+);
 const IDEMPOTENCY_KEY = {
   name: 'Idempotency-Key',
   in: 'header',
@@ -150,7 +157,7 @@ export const ROUTES = {
     method: 'DELETE',
     path: '/v1/locks/{name}',
     summary: 'Release a claim (204), or force-release a lock (200)',
-    parameters: [{ ...TOKEN, description: 'Required unless force is set' }, ...FORCE],
+    parameters: [{ ...TOKEN, description: 'Required unless force is set' }, OUTCOME, ...FORCE],
     responses: { 204: undefined, 200: 'Released' },
     errors: [...OP_ERRORS, 'not_held'],
   },
@@ -207,7 +214,7 @@ export const ROUTES = {
       query('owner', jsonSchema(schemas.owner)),
       query('sessionOwners', FLAG, "Show the owners of the holders' sessions, and let owner match them too"),
       PAGE_LIMIT,
-      query('cursor', { type: 'string', pattern: '^[A-Za-z0-9_-]{3,800}$' }, CURSOR),
+      LIST_CURSOR,
     ],
     responses: { 200: 'LockList' },
     errors: [...TOP_ERRORS, 'moving', 'mixed_versions'],
@@ -243,6 +250,39 @@ export const ROUTES = {
     body: 'BatchBody',
     responses: { 200: 'BatchResults' },
     errors: ACQUIRE_ERRORS,
+  },
+
+  listJobs: {
+    method: 'GET',
+    path: '/v1/jobs',
+    summary: 'List jobs, each with its last firing',
+    parameters: [PREFIX, PAGE_LIMIT, LIST_CURSOR],
+    responses: { 200: 'JobList' },
+    errors: [...TOP_ERRORS, 'moving', 'mixed_versions'],
+  },
+  getJob: {
+    method: 'GET',
+    path: '/v1/jobs/{name}',
+    summary: 'List the firings of a job',
+    parameters: [PAGE_LIMIT, query('cursor', { type: 'string', pattern: '^[1-9][0-9]{0,15}$' }, CURSOR)],
+    responses: { 200: 'Job' },
+    errors: [...OP_ERRORS, 'mixed_versions'],
+  },
+  resetFiring: {
+    method: 'POST',
+    path: '/v1/jobs/{name}/reset',
+    summary: 'Delete the record of a firing, so that it can run again',
+    body: 'ResetBody',
+    responses: { 204: undefined },
+    errors: [...OP_ERRORS, 'not_found', 'lock_held', 'mixed_versions'],
+  },
+  skipFiring: {
+    method: 'POST',
+    path: '/v1/jobs/{name}/skip',
+    summary: 'Mark a firing as succeeded',
+    body: 'SkipBody',
+    responses: { 204: undefined },
+    errors: [...OP_ERRORS, 'quota_exceeded', 'mixed_versions'],
   },
 
   openSession: {

@@ -10,6 +10,7 @@ import type { MessagePort } from 'node:worker_threads';
 import type { Quota } from '../../platform/config/access/allowances.ts';
 import type { ShardSettings } from '../../platform/config/shards.ts';
 import type { EvictionCause } from '../../platform/metrics/counters.ts';
+import type { JobsReport } from '../../platform/metrics/job-samples.ts';
 import type { ShardTargets } from '../../storage/slots/target-shards.ts';
 import type { TermRecord, TermState } from '../../storage/slots/records.ts';
 import type { ShardsPlan } from '../../storage/slots/shards-plan.ts';
@@ -241,6 +242,8 @@ export type WorkerMessage =
   | WorkerShardDelay
   | WorkerRejected
   | WorkerLog
+  /** Replaces the last report of `source`, which names a worker and a shard. */
+  | { readonly kind: 'jobs'; readonly source: string; readonly report: JobsReport }
   // The rest come only from worker 0.
   /** The process with this id has voted to evict this one. */
   | { readonly kind: 'accused'; readonly voter: string }

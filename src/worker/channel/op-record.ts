@@ -4,11 +4,12 @@
  * protocol/.
  *
  *   batch  := record*                       little-endian
- *   record := head key token owner metadata [session] principal [batch more] [address addressLength:u8]
+ *   record := head key token owner metadata [session] principal [batch [firing] more] [address addressLength:u8]
  *
  * RecordField has the offsets of the head's fields. The kind byte has two flags:
  * HAS_MORE is set if the record has `session`, `batch` and `more`
- * (protocol/binary/optional-fields.ts), which most ops don't need. HAS_ADDRESS is set if it ends
+ * (protocol/binary/optional-fields.ts), which most ops don't need. An op with OpFlag.firing also has
+ * `firing` (protocol/binary/firing.ts). HAS_ADDRESS is set if it ends
  * with the client's address, for the audit trail.
  */
 import type { Op } from '../../platform/op.ts';
@@ -18,6 +19,7 @@ import {
   readOptionalFields,
   writeOptionalFields,
 } from '../../protocol/binary/optional-fields.ts';
+import { FIRING_HEAD_BYTES, readFiring, writeFiring } from '../../protocol/binary/firing.ts';
 import { copyWords, viewOf } from '../../platform/byte-ranges.ts';
 
 /** Byte offsets in a record. */
@@ -69,7 +71,7 @@ export class BatchBytes {
 
 /** True if `op` has no optional field except origin and principal, which are in the head. */
 function isShort(op: Op): boolean {
-  return !op.hasOptions && (op.attempt | op.sessionLength | op.batchLength) === 0;
+  return !op.hasOptions && !op.hasFiring && (op.attempt | op.sessionLength | op.batchLength) === 0;
 }
 
 /** Size of the record of `op` in bytes. */
@@ -77,7 +79,9 @@ export function recordBytes(op: Op): number {
   const address = op.addressLength === 0 ? 0 : op.addressLength + 1;
   const short =
     KEY + op.keyLength + op.tokenLength + op.ownerLength + op.metadataLength + op.principalLength + address;
-  return isShort(op) ? short : short + op.sessionLength + op.batchLength + OPTIONAL_FIELDS_BYTES;
+  if (isShort(op)) return short;
+  const firing = op.hasFiring ? FIRING_HEAD_BYTES + op.firingLength : 0;
+  return short + op.sessionLength + op.batchLength + firing + OPTIONAL_FIELDS_BYTES;
 }
 
 /** Appends `op`. The caller has checked that recordBytes(op) bytes are free. */
@@ -132,6 +136,7 @@ function writeMore({ view }: BatchBytes, op: Op, at: number): number {
   if (op.sessionLength > 0) to = copyWords(source, op.sessionAt, op.sessionLength, view, to);
   if (op.principalLength > 0) to = copyWords(source, op.principalAt, op.principalLength, view, to);
   if (op.batchLength > 0) to = copyWords(source, op.batchAt, op.batchLength, view, to);
+  if (op.hasFiring) to = writeFiring(view, to, op);
   writeOptionalFields(view, to, op);
   return to + OPTIONAL_FIELDS_BYTES;
 }
@@ -194,7 +199,9 @@ export function readRecord(batch: BatchBytes, at: number, op: Op): number {
     op.addressLength = batch.bytes[next - 1];
     op.addressAt = next - 1 - op.addressLength;
   }
-  if (kind & HAS_MORE)
+  if (kind & HAS_MORE) {
     readOptionalFields(view, optionalFieldsAt(view, at), op.metadataAt + op.metadataLength, op);
+    if (op.hasFiring) readFiring(view, op.batchAt + op.batchLength, op);
+  }
   return next;
 }

@@ -260,6 +260,7 @@ export class WorkerLoop {
 
   /** Completes the ops in flight, waiting at most the request timeout, then ends the terms. */
   async stop(): Promise<void> {
+    for (const shard of this.shards) shard.storeRunningTime();
     for (const shard of this.shards) shard.drain();
     // The remaining slots of a shard are unavailable until its term ends, so it waits for no other shard.
     const isDone = (shard: ShardWorker): boolean => shard.isQuiet && this.scans.isIdle;

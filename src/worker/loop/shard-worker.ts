@@ -26,6 +26,8 @@ import { PlanRepair } from '../maintenance/plan-repair.ts';
 import { Queries } from '../maintenance/queries.ts';
 import { ShardTtls } from '../maintenance/shard-ttls.ts';
 import { AttachedClients } from '../ops/attached-clients.ts';
+import { ShardJobRoom } from '../ops/jobs/job-room.ts';
+import { JobUpkeep } from '../ops/jobs/job-upkeep.ts';
 import { OpIntake } from '../ops/op-intake.ts';
 import { Round } from '../ops/responses/round.ts';
 import { RoundTrips } from '../ops/round-trips.ts';
@@ -82,6 +84,7 @@ export class ShardWorker {
   /** undefined: there is no audit trail. */
   readonly trail: TrailWriter | undefined;
   readonly undecided: UndecidedOps;
+  readonly jobRoom: ShardJobRoom;
   readonly attached: AttachedClients;
   readonly roundTrips: RoundTrips;
   readonly intake: OpIntake;
@@ -95,6 +98,7 @@ export class ShardWorker {
   private readonly host: WorkerHost<ShardWorker>;
   private readonly onDecided: () => void;
   private readonly termLoop: TermLoop;
+  private readonly jobs: JobUpkeep;
   private readonly freezer: SlotFreezer;
   private readonly evictor: Evictor;
   private readonly queries: Queries;
@@ -133,9 +137,11 @@ export class ShardWorker {
 
     this.trail = hasTrail ? new TrailWriter(trailsRenewals) : undefined;
     this.undecided = new UndecidedOps(host.buffers);
-    this.attached = new AttachedClients(host, new Round(this.trail));
+    this.jobRoom = new ShardJobRoom(host, this.space);
+    this.attached = new AttachedClients(host, new Round(this.trail), this.jobRoom);
     this.roundTrips = new RoundTrips(this, host, this.freezer);
     this.intake = new OpIntake(this, host);
+    this.jobs = new JobUpkeep(this, host);
 
     this.ttls = new ShardTtls(this, host);
     this.planRepair = new PlanRepair(store, host);
@@ -173,7 +179,7 @@ export class ShardWorker {
   get isIdle(): boolean {
     const isAtWork = this.intake.isBehind || this.roundTrips.isInFlight || this.attached.hasBacklog;
     // While commits are spaced out, a timer may send a round, whose timeouts need ticks.
-    return !isAtWork && !this.moves.isDue && this.space.commitSpacingMs === 0;
+    return !isAtWork && this.jobs.isIdle && !this.moves.isDue && this.space.commitSpacingMs === 0;
   }
 
   expire(owned: OwnedSlot, row: number, now: number): number {
@@ -191,6 +197,7 @@ export class ShardWorker {
     if (this.store.leaderLinks?.areSuspect) this.tasks.runIfDue('leader_links');
     this.attached.cachedNames.sweep(now);
     this.attached.notifications.watches.resume(now);
+    this.jobs.step(now);
     this.moves.refill(now);
     this.handovers.advance(this.host.counters.decided, now);
     this.proceed(now);
@@ -374,6 +381,7 @@ export class ShardWorker {
     this.ownership.planner.reset();
     this.space.slotsAdded();
     this.host.counters.setSlotsOwned(this.index, this.ownedSlots.size);
+    this.jobs.add(ownedSlots, now);
     this.host.slots.serve(this, ownedSlots);
     if (ownedSlots.some(({ slot }) => slot.hadLockDelay)) this.host.ttls.sawLockDelay();
     this.sendDue();
@@ -409,6 +417,12 @@ export class ShardWorker {
 
   setState(state: TermState): void {
     this.termLoop.show(state);
+  }
+
+  /** Call before a stop, so that the keeps of firings lose none of this run. */
+  storeRunningTime(): void {
+    this.jobs.stop(this.host.clock.now());
+    this.sendDue();
   }
 
   /** From now on no commit is made for checkpoints alone. */

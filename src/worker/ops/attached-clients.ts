@@ -10,6 +10,7 @@
  * timer removes it.
  */
 import { detach, expire, heldFor, grantBacklog } from '../../lock/machine.ts';
+import type { JobRoom } from '../../lock/machine-observer.ts';
 import { RowKind } from '../../lock/table/row-kinds.ts';
 import { CODES } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
@@ -40,9 +41,13 @@ export class AttachedClients {
   private postponed: { readonly owned: OwnedSlot; readonly row: number }[] = [];
   private readonly expiry: Expiry;
 
-  constructor(host: NotificationHost & { readonly cacheConnection: number }, openRound: Round) {
+  constructor(
+    host: NotificationHost & { readonly cacheConnection: number },
+    openRound: Round,
+    jobRoom: JobRoom,
+  ) {
     this.expiry = host.expiry;
-    this.notifications = new NotificationWriter(host, openRound);
+    this.notifications = new NotificationWriter(host, openRound, jobRoom);
     this.cachedNames = new CachedNames(this.notifications.watches, host.cacheConnection);
   }
 

@@ -18,6 +18,7 @@ const ADDS_STATE: Readonly<Record<Kind, Rule>> = {
   [Kind.sessionOpen]: unlessRetry,
   [Kind.sessionJoin]: joinsNewSlot,
   [Kind.renew]: enlargesMetadata,
+  [Kind.jobSkip]: () => true,
   // Watches are not stored, and have their own rule for memory (responses/watches.ts).
   [Kind.watch]: never,
 
@@ -38,6 +39,8 @@ const ADDS_STATE: Readonly<Record<Kind, Rule>> = {
   [Kind.verify]: never,
   [Kind.list]: never,
   [Kind.sessionGet]: never,
+  [Kind.jobGet]: never,
+  [Kind.jobReset]: never,
 };
 
 export function addsState(slot: Slot, op: Op): boolean {

@@ -8,6 +8,7 @@
  *
  * A waiting op is undecided: nothing has happened for it, so rejecting it is correct.
  */
+import { hasSucceeded } from '../../lock/firings.ts';
 import { CODES } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { type MaybeReason, NO_REASON, Reason } from '../../platform/metrics/general-path.ts';
@@ -194,10 +195,12 @@ export class OpIntake {
     // If this process stalled for longer than the timeout, the client may have given up and would never
     // learn that it holds the lock.
     const isTooLate = op.kind === Kind.acquire && now - op.receivedAt > this.host.requestTimeoutMs;
-    const overQuota = this.host.quotas?.rejectionOf(owned.slot, op) ?? '';
+    // Such an op adds nothing, and its caller must learn that there is nothing to do.
+    const isDone = hasSucceeded(owned.slot, op, now);
+    const overQuota = isDone ? '' : (this.host.quotas?.rejectionOf(owned.slot, op) ?? '');
     const { round } = this.attached.notifications;
     const start = round.responses.length;
-    const shortage = this.shortageFor(op, owned);
+    const shortage = isDone ? undefined : this.shortageFor(op, owned);
     if (isTooLate) this.reject(op, CODES.shard_unavailable.wire);
     // The process that forwarded the op may have seen the gate open a moment earlier.
     else if (op.needsFinalUpgrade && !this.host.upgrade.isFinal) this.reject(op, CODES.mixed_versions.wire);

@@ -135,7 +135,7 @@ export class MemorySpace {
   private allowedBytes(needed: number, held: number, memory: NonNullable<Host['memory']>): number {
     const { limitBytes } = memory;
     const least = STATE_SHARE_MIN * limitBytes;
-    const usual = STATE_SHARE * limitBytes - PROCESS_BYTES - this.host.workers * WORKER_BYTES;
+    const usual = lockBytesMax(limitBytes, this.host.workers);
     const residentBytes = needed < least / 2 ? 0 : memory.residentBytes();
     const isHigh = residentBytes >= RESIDENT_SHARE_HIGH * limitBytes;
     if (!isHigh || this.resident?.limitBytes !== limitBytes) this.resident = undefined;
@@ -143,11 +143,17 @@ export class MemorySpace {
       const growth = Math.max(0, RESIDENT_SHARE_MAX * limitBytes - residentBytes) / 2;
       this.resident = { limitBytes, residentBytes, neededMax: needed + growth, heldMax: held + growth };
     }
-    if (this.resident === undefined) return Math.max(least, usual);
+    if (this.resident === undefined) return usual;
     // Slots that are handed back after a takeover leave their memory to the others, although the need stays the same.
     const { neededMax, heldMax } = this.resident;
     return Math.max(least, Math.min(usual, Math.max(neededMax, (needed * heldMax) / held)));
   }
+}
+
+/** What the locks of a process may use while its resident size is not high. */
+export function lockBytesMax(limitBytes: number, workers: number): number {
+  const usual = STATE_SHARE * limitBytes - PROCESS_BYTES - workers * WORKER_BYTES;
+  return Math.max(STATE_SHARE_MIN * limitBytes, usual);
 }
 
 function heldBytes(shards: readonly MeasuredShard[]): number {

@@ -8,6 +8,7 @@ import { atomicBatches } from './atomic.ts';
 import { errors } from './errors.ts';
 import { events } from './events.ts';
 import { retries } from './idempotency.ts';
+import { jobs } from './jobs.ts';
 import { listAndBatch } from './list-and-batch.ts';
 import { mainJob } from './main-job.ts';
 import { modes } from './modes.ts';
@@ -49,6 +50,7 @@ export const requests: Suite = (stage) => {
   describe('retries', () => retries(stage));
   describe('sessions', () => sessions(stage));
   describe('atomic batches', () => atomicBatches(stage));
+  describe('jobs', () => jobs(stage));
   describe('WebSockets', () => webSockets(stage));
   describe('sentOnce', () => sentOnce(stage));
   describe('errors', () => errors(stage));

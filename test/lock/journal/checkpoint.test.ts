@@ -231,6 +231,9 @@ describe('a damaged checkpoint', () => {
         try {
           readCheckpoint(made, {
             state() {},
+            clock() {},
+            job() {},
+            firing() {},
             stub() {},
             joined() {},
             claim() {},

@@ -36,6 +36,11 @@ export interface JournalRow {
 /** A session, or a stub of a session or batch. Its name is in latin1. */
 export type JournalStub = Pick<JournalRow, 'hash' | 'name' | 'owner' | 'principal' | 'ttlMs'>;
 
+/** The record of a firing, without its times of day and its token. */
+type JournalFiring = { readonly key: string; readonly owner: string } & Readonly<
+  Record<'outcome' | 'attempts' | 'number' | 'keepMs' | 'keptUntil' | 'claim', number>
+>;
+
 export type JournalEffect = Numbered &
   (
     | (JournalRow & { readonly kind: 'granted' | 'queued' })
@@ -55,12 +60,16 @@ export type JournalEffect = Numbered &
         readonly principal: string;
       }
     | (JournalStub & { readonly kind: 'opened' })
+    | { readonly kind: 'jobs'; readonly clockMs: number; readonly firing: JournalFiring | undefined }
     | { readonly kind: 'joined'; readonly to: number; readonly active: boolean }
   );
 
 export type CheckpointRecord =
   | (JournalRow & { readonly kind: 'claim' | 'waiter' | 'delay'; readonly number: number })
   | (JournalStub & { readonly kind: 'stub'; readonly number: number })
+  | { readonly kind: 'clock'; readonly clockMs: number }
+  | { readonly kind: 'job'; readonly name: string }
+  | (JournalFiring & { readonly kind: 'firing' })
   | { readonly kind: 'left'; readonly leftMs: number }
   | { readonly kind: 'joined'; readonly to: number; readonly active: boolean }
   | { readonly kind: 'ended' | 'keyed'; readonly ageMs: number; readonly fingerprint: string };
@@ -90,6 +99,8 @@ const KINDS = [
   'raised',
 ] as const;
 const RECORDS = ['', 'claim', 'ended', 'sum', 'left', 'waiter', 'stub', 'delay', 'joined', 'keyed'] as const;
+const JOBS_EFFECT = 15;
+const JOB_RECORDS = { clock: 12, job: 13, firing: 14 };
 const FLAG = [0x10, 0x20, 0x40, 0x80] as const;
 
 /** @throws Error if the bytes are not a valid entry */
@@ -142,6 +153,7 @@ class Reader {
     const kind = KINDS[head & 0x0f];
     const slot = this.varint();
     const number = this.varint();
+    if ((head & 0x0f) === JOBS_EFFECT) return { slot, number, hash: 0, of: number, ...this.jobsChange(head) };
     switch (kind) {
       case 'granted':
       case 'queued':
@@ -185,6 +197,9 @@ class Reader {
   /** Returns undefined for the sum, after comparing it with the `earlier` records. */
   record(earlier: readonly CheckpointRecord[]): CheckpointRecord | undefined {
     const head = this.u8();
+    if (head === JOB_RECORDS.clock) return { kind: 'clock', clockMs: this.varint() };
+    if (head === JOB_RECORDS.job) return { kind: 'job', name: this.job() };
+    if (head === JOB_RECORDS.firing) return { kind: 'firing', ...this.firing() };
     const kind = RECORDS[head & 0x0f];
     if (kind === 'claim' || kind === 'waiter' || kind === 'delay') {
       const number = this.varint();
@@ -257,6 +272,34 @@ class Reader {
     const name = this.take(keyLength).toString('latin1');
     const owner = this.take(ownerLength).toString();
     return { hash, name, ttlMs, owner, principal: this.take(principalLength).toString() };
+  }
+
+  private jobsChange(head: number): { kind: 'jobs'; clockMs: number; firing: JournalFiring | undefined } {
+    const clockMs = this.varint();
+    if (head & FLAG[0]) this.job();
+    if (head & FLAG[1]) this.strings(2);
+    return { kind: 'jobs', clockMs, firing: head & FLAG[0] ? this.firing() : undefined };
+  }
+
+  /** Returns its name. */
+  private job(): string {
+    const [name] = this.strings(1);
+    this.varints(2);
+    return name;
+  }
+
+  private firing(): JournalFiring {
+    const [key, owner] = this.strings(2);
+    const [outcome, attempts, number, , , keepMs, keptUntil, claim] = this.varints(9);
+    return { key, owner, outcome, attempts, number, keepMs, keptUntil, claim };
+  }
+
+  private strings(count: number): string[] {
+    return Array.from({ length: count }, () => this.take(this.varint()).toString());
+  }
+
+  private varints(count: number): number[] {
+    return Array.from({ length: count }, () => this.varint());
   }
 
   private hash(): number {

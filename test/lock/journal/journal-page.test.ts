@@ -138,8 +138,11 @@ function recordInWords(record: CheckpointRecord): object {
       return { record: kind, leftMs: record.leftMs };
     case 'joined':
       return { record: kind, ...joinedInWords(record) };
-    default:
+    case 'ended':
+    case 'keyed':
       return { record: kind, ageMs: record.ageMs, tokenFingerprint: record.fingerprint };
+    default:
+      return { record: kind };
   }
 }
 

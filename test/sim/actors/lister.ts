@@ -41,6 +41,10 @@ function requestPage(cluster: Cluster, client: Client, listing: ListingRecord, c
   cluster.inFront(client.random, ({ front }) => {
     const { routing, connections, settings } = front.core;
     const { clock, requestTimeoutMs } = settings;
-    submitListing({ routing, connections, clock, requestTimeoutMs } as HttpContext, exchange as Exchange);
+    submitListing(
+      { routing, connections, clock, requestTimeoutMs } as HttpContext,
+      exchange as Exchange,
+      'locks',
+    );
   });
 }

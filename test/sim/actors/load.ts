@@ -13,6 +13,7 @@ import { COOL, CROWDS, FORCED, HOT, NAMES, OF_SESSIONS, targetsFor } from './des
 import { force } from './forcer.ts';
 import { sendHerd } from './herd.ts';
 import { intrude } from '../features/intruder.ts';
+import { JobRunner } from '../features/job-runner.ts';
 import { list } from './lister.ts';
 import { pipe } from './piper.ts';
 import { exhaustQuota } from './quota-probe.ts';
@@ -107,6 +108,7 @@ function loadOfFeatures(cluster: Cluster, random: Random, profile: Profile, hist
   if (cluster.has('keys')) intrude(cluster, join('intruder'));
   if (cluster.has('quotas') && !profile.hasSideLoad) exhaustQuota(cluster, join('greedy'));
   if (cluster.has('aborts')) new Aborter(cluster, join('aborter'));
+  if (cluster.has('jobs')) new JobRunner(cluster, [join('replica0'), join('replica1')]);
   if (cluster.has('namespaces')) {
     const neighbour = join(NEIGHBOUR);
     const names = HOT.map((name) => NEIGHBOUR_PREFIX + name);

@@ -35,6 +35,10 @@ export interface Request extends Target {
   readonly flags: number;
   /** JSON, or '' for none. */
   readonly metadata: string;
+  readonly firing?: string;
+  /** 0: none. */
+  readonly keepMs?: number;
+  readonly outcome?: 'succeeded' | 'failed' | undefined;
 }
 
 export interface Reply {
@@ -90,7 +94,8 @@ export function fillOp(op: Op, request: Request, bytesOf = tokenBytes): Op {
   const metadata = Buffer.from(request.metadata);
   const principal = Buffer.from(request.name.startsWith(SIDE_PREFIX) ? SIDE_PRINCIPAL : '');
   op.makePlain();
-  op.bytes = Buffer.concat([key, token, owner, metadata, session, principal]);
+  const firing = Buffer.from(request.firing ?? '');
+  op.bytes = Buffer.concat([key, token, owner, metadata, session, principal, firing]);
   op.kind = KINDS[request.op];
   op.flags = request.flags & OpFlag.full;
   // Only for tokens that a server could have created, and only in ops in which servers create them.
@@ -118,6 +123,8 @@ export function fillOp(op: Op, request: Request, bytesOf = tokenBytes): Op {
   op.sessionLength = isLock ? session.length : 0;
   op.principalAt = op.sessionAt + session.length;
   op.principalLength = principal.length;
+  if (firing.length > 0) op.setFiring(op.principalAt + principal.length, firing.length, request.keepMs ?? 0);
+  if (request.outcome !== undefined) op.set(KindFlag[request.outcome]);
   return op;
 }
 

@@ -216,6 +216,7 @@ export type Rule =
   | 'listing'
   | 'quota'
   | 'access'
+  | 'firing'
   | 'session'
   | 'answered'
   | 'liveness'

@@ -157,6 +157,8 @@ export class JournalState {
       case 'confirmed':
         this.confirmed.add(key);
         return this.endStub(effect, by);
+      case 'jobs':
+        return;
       case 'joined':
         if (!this.openStubs.has(key)) this.lacks(effect);
         return;

@@ -31,6 +31,8 @@ const CHANCES = {
   overload: 0.3,
   /** A client aborts its acquires at every step. */
   aborts: 0.4,
+  /** Replicas run the firings of two jobs. */
+  jobs: 0.4,
 } as const;
 
 export type Feature = keyof typeof CHANCES;

@@ -10,6 +10,7 @@ import { COMMIT_LOG_MUTATIONS } from './commit-log.ts';
 import { COMMIT_MUTATIONS } from './commits.ts';
 import { EVICTION_MUTATIONS } from './evictions.ts';
 import { FAST_PATH_MUTATIONS } from './fast-path.ts';
+import { FIRING_MUTATIONS } from './firings.ts';
 import { FEATURE_MUTATIONS } from './features.ts';
 import { MOVE_MUTATIONS } from './moves.ts';
 import { OUTAGE_MUTATIONS } from './outages.ts';
@@ -477,4 +478,5 @@ export const MUTATIONS: readonly Mutation[] = [
   ...SENT_ONCE_MUTATIONS,
   ...ABORT_MUTATIONS,
   ...FEATURE_MUTATIONS,
+  ...FIRING_MUTATIONS,
 ];

@@ -7,6 +7,7 @@
 import type { AuditQueries } from '../../../audit/query.ts';
 import type { GatewayList } from '../../../cluster/gateway/directory.ts';
 import { LIMITS } from '../../../platform/limits.ts';
+import type { SeesJob } from '../../../platform/metrics/jobs.ts';
 import { Kind } from '../../../platform/op.ts';
 import { openApiText } from '../../../protocol/openapi/document.ts';
 import { type Route, type RouteId, ROUTES } from '../../../protocol/openapi/routes.ts';
@@ -24,9 +25,10 @@ import { reportCaller } from './handlers/caller.ts';
 import { serveConsole, serveHome, CONSOLE_PATHS } from './handlers/console.ts';
 import { OneRequest, readFields, submitOne } from './handlers/ops.ts';
 import { serveAudit, serveHistory } from './handlers/history.ts';
+import { jobsSeenBy, readJobRequest } from './handlers/jobs.ts';
 import { submitListing } from './handlers/listing.ts';
 import { submitTop, type TopContext } from './handlers/top.ts';
-import { type BoundRoute, type Endpoint, LOCKS, Router, SESSIONS } from './router.ts';
+import { type BoundRoute, type Endpoint, JOBS, LOCKS, Router, SESSIONS } from './router.ts';
 import { SharedResponses } from './shared-responses.ts';
 import { ALIVE } from './starting.ts';
 import { isLiteral, percentDecode, readQuery, routeOf } from './request-target.ts';
@@ -42,7 +44,7 @@ export interface HttpSettings extends TopContext, ActivityContext, ExchangeConte
   /** Never rejects. */
   readonly gateways: () => Promise<GatewayList>;
   readonly version: string;
-  readonly metrics: () => Promise<string>;
+  readonly metrics: (sees: SeesJob) => Promise<string>;
   /** undefined if this process keeps no audit log. */
   readonly audit: AuditQueries | undefined;
   readonly shardOperations: ShardOperations;
@@ -71,7 +73,7 @@ const METRICS_TYPE = 'text/plain; version=0.0.4; charset=utf-8';
 const TOKEN_HEADER = 'holdfast-lock-token';
 const SESSION_HEADER = 'holdfast-session-id';
 const IDEMPOTENCY_HEADER = 'idempotency-key';
-const FORCE_PARAMETERS = ['force', 'reason', 'fencingToken'];
+const RELEASE_PARAMETERS = ['outcome', 'force', 'reason', 'fencingToken'];
 const UNKNOWN_PATH = 'There is no such path. /openapi.json lists all paths.';
 const NAME_WITH_SLASH =
   'There is no such path. If the lock has a / in its name, write it as %2F: /v1/locks/a%2Fb is the lock a/b. ' +
@@ -106,10 +108,15 @@ export class Http {
       getLock: (exchange) => this.get(exchange),
       verifyLock: (exchange) => this.submitLockOp(exchange, new OneRequest(Kind.verify)),
       getLockHistory: this.expensive((exchange) => this.historyOf(exchange)),
-      listLocks: this.shared((exchange) => this.list(exchange)),
+      listLocks: this.shared((exchange) => this.list(exchange, 'locks')),
       getTopLocks: this.shared((exchange) => this.top(exchange, { isHistory: false })),
       getTopLocksHistory: this.shared((exchange) => this.top(exchange, { isHistory: true })),
       runBatch: (exchange) => this.batch(exchange),
+
+      listJobs: this.shared((exchange) => this.list(exchange, 'jobs')),
+      getJob: this.expensive((exchange) => this.job(exchange)),
+      resetFiring: (exchange) => this.submitLockOp(exchange, new OneRequest(Kind.jobReset)),
+      skipFiring: (exchange) => this.submitLockOp(exchange, new OneRequest(Kind.jobSkip)),
 
       openSession: (exchange) => this.submitSessionOp(exchange, new OneRequest(Kind.sessionOpen)),
       keepSessionAliveByHeader: (exchange, request) =>
@@ -190,7 +197,8 @@ export class Http {
     endpoint: Endpoint<Handler> | undefined,
   ): boolean {
     if (method === 'POST') return path !== BATCH;
-    if ((method !== 'PUT' && method !== 'DELETE') || query !== '') return true;
+    if (method !== 'PUT' && method !== 'DELETE') return true;
+    if (query !== '' && !/^outcome=\w+$/.test(query)) return true;
     return (
       endpoint !== this.router.lock && endpoint !== this.router.session && path !== ROUTES.openSession.path
     );
@@ -243,10 +251,15 @@ export class Http {
 
   private release(exchange: Exchange, headers: RequestHeaders): void {
     if (exchange.query === '') return this.submitWithLockToken(exchange, headers, Kind.release);
-    const force = readQuery(exchange.query, FORCE_PARAMETERS, exchange.problems);
-    if (force.size === 0) return this.submitWithLockToken(exchange, headers, Kind.release);
-    const request = new OneRequest(Kind.force);
-    request.force = force;
+    const given = readQuery(exchange.query, RELEASE_PARAMETERS, exchange.problems);
+    const outcome = given.get('outcome');
+    const isForced = given.size > (outcome === undefined ? 0 : 1);
+    if (isForced && outcome !== undefined)
+      exchange.problem('query/outcome', 'a forced release has no outcome');
+    const request = new OneRequest(isForced ? Kind.force : Kind.release);
+    request.outcome = outcome;
+    if (isForced) request.force = given;
+    else request.lockToken = headers.getHeader(TOKEN_HEADER);
     this.readNameAndSubmit(exchange, request);
   }
 
@@ -266,8 +279,15 @@ export class Http {
     }
   }
 
-  private list(exchange: Exchange): void {
-    if (this.passesRestrictions(exchange, Kind.list)) submitListing(this.settings, exchange);
+  private list(exchange: Exchange, listed: 'locks' | 'jobs'): void {
+    if (this.passesRestrictions(exchange, Kind.list)) submitListing(this.settings, exchange, listed);
+  }
+
+  private job(exchange: Exchange): void {
+    const request = readJobRequest(exchange);
+    if (exchange.problems.length > 0) return exchange.malformed();
+    request.name = nameOf(exchange);
+    if (request.name !== undefined) submitOne(this.settings, exchange, request, {});
   }
 
   private top(exchange: Exchange, { isHistory }: { isHistory: boolean }): void {
@@ -369,7 +389,7 @@ export class Http {
   private metrics(exchange: Exchange): void {
     if (!exchange.allowed('inspect')) return;
     this.settings
-      .metrics()
+      .metrics(jobsSeenBy(exchange.identity))
       .then((text) => exchange.text(200, METRICS_TYPE, text))
       .catch((error: unknown) => exchange.crashed(error));
   }
@@ -382,7 +402,7 @@ function copyOf(request: HttpRequest): RequestHeaders {
 }
 
 function unknownPathDetail(path: string): string {
-  return path.startsWith(LOCKS) ? NAME_WITH_SLASH : UNKNOWN_PATH;
+  return path.startsWith(LOCKS) || path.startsWith(JOBS) ? NAME_WITH_SLASH : UNKNOWN_PATH;
 }
 
 /** A handler for a path without query parameters. */
@@ -400,8 +420,9 @@ function plain(handler: (exchange: Exchange) => void): Handler {
  */
 function nameOf(exchange: Exchange): Buffer | string | undefined {
   const { path } = exchange;
-  const slash = path.indexOf('/', LOCKS.length);
-  const segment = slash < 0 ? path.slice(LOCKS.length) : path.slice(LOCKS.length, slash);
+  const start = path.indexOf('/', '/v1/'.length) + 1;
+  const slash = path.indexOf('/', start);
+  const segment = slash < 0 ? path.slice(start) : path.slice(start, slash);
   if (isLiteral(segment)) return segment;
   const name = percentDecode(segment, false);
   if (name !== undefined) return name;

@@ -92,9 +92,11 @@ function decodeUtf8(bytes: Buffer | undefined): string | undefined {
  */
 export function routeOf(path: string): { readonly route: string; readonly lock?: string } {
   const [, version, resource, id, ...rest] = path.split('/');
-  if (id === undefined || (resource !== 'locks' && resource !== 'sessions'))
+  if (id === undefined || !['locks', 'jobs', 'sessions'].includes(resource))
     return { route: shownPath(path) };
-  const route = shownPath([version, resource, resource === 'locks' ? '{name}' : '{id}', ...rest].join('/'));
+  const route = shownPath(
+    [version, resource, resource === 'sessions' ? '{id}' : '{name}', ...rest].join('/'),
+  );
   if (resource === 'sessions') return { route: `/${route}` };
   return { route: `/${route}`, lock: decodeUtf8(percentDecode(id, false)) ?? id };
 }

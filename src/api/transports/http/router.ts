@@ -5,6 +5,7 @@
 import { METHODS, type Route } from '../../../protocol/openapi/routes.ts';
 
 export const LOCKS = '/v1/locks/';
+export const JOBS = '/v1/jobs/';
 export const SESSIONS = '/v1/sessions/';
 
 export interface BoundRoute<Handler> extends Pick<Route, 'method' | 'path' | 'isOpen'> {
@@ -37,6 +38,7 @@ export class Router<Handler> {
   /** Endpoints by the part of the path that follows the placeholder, such as `/verify`. */
   private readonly belowLock = new Map([['', this.lock]]);
   private readonly belowSession = new Map([['', this.session]]);
+  private readonly belowJob = new Map<string, Endpoint<Handler>>();
 
   /** @throws Error if a route is declared twice, or has a path that `find` could never match */
   constructor(routes: readonly BoundRoute<Handler>[]) {
@@ -56,6 +58,10 @@ export class Router<Handler> {
       const slash = path.indexOf('/', LOCKS.length);
       return slash < 0 ? this.lock : this.belowLock.get(path.slice(slash));
     }
+    if (path.startsWith(JOBS)) {
+      const slash = path.indexOf('/', JOBS.length);
+      return this.belowJob.get(slash < 0 ? '' : path.slice(slash));
+    }
     if (!path.startsWith(SESSIONS)) return this.fixed.get(path);
     const slash = path.indexOf('/', SESSIONS.length);
     return slash < 0 ? this.session : this.belowSession.get(path.slice(slash));
@@ -65,7 +71,8 @@ export class Router<Handler> {
     const [, template, rest = ''] = /^([^{]*\{\w+\})(\/[^{]*)?$/.exec(path) ?? [];
     if (template === `${LOCKS}{name}`) return [this.belowLock, rest];
     if (template === `${SESSIONS}{id}`) return [this.belowSession, rest];
-    if (!path.includes('{') && !path.startsWith(LOCKS) && !path.startsWith(SESSIONS))
+    if (template === `${JOBS}{name}`) return [this.belowJob, rest];
+    if (!path.includes('{') && ![LOCKS, SESSIONS, JOBS].some((start) => path.startsWith(start)))
       return [this.fixed, path];
     throw new Error(`the router cannot match the path ${path}`);
   }

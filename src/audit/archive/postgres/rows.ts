@@ -46,7 +46,7 @@ const USUAL_EVENT = new RegExp(
     `,"slot":(${SMALL}),"number":(${LARGE}),"place":(${SMALL})`,
     captured('namespace') + captured('lock') + skipped('fencingToken', 'mode', 'limit', 'permits', 'ttlMs'),
     captured('principal') + skipped('owner', 'session', 'address'),
-    captured('by') + skipped('why', 'heldMs', 'from', 'shard', 'previous'),
+    captured('by') + skipped('firing', 'attempts', 'why', 'heldMs', 'from', 'shard', 'previous'),
     String.raw`\}$`,
   ].join(''),
 );

@@ -23,6 +23,7 @@ import {
 import { GrowingBytes } from '../../../protocol/bytes.ts';
 import { addSessionSlot, describeWideSlots } from '../../../protocol/binary/session-slots.ts';
 import type { Activity } from '../activity/activity.ts';
+import { renderFirings } from './job-pages.ts';
 import { describeClaim, describeDelay, describeHolder, describeClaimEntry, writeLock } from './describe.ts';
 import type { NotificationWriter } from './notification-writer.ts';
 import { ResponseFlag, type Round } from './round.ts';
@@ -36,6 +37,16 @@ const CONTENTION: ReadonlySet<number> = new Set([
 ]);
 
 const SLOT_FULL = "The memory for this name's slot is full. Nothing was changed; try again later.";
+
+/** What these codes mean if the lock rules return them for an op on a firing. */
+const FIRING_REJECTIONS: ReadonlyMap<number, string> = new Map([
+  [
+    CODES.quota_exceeded.wire,
+    'There is no room for the record of this firing, so it must not run. Nothing was changed.',
+  ],
+  [CODES.not_found.wire, 'This job has no record of a firing with this key.'],
+]);
+const NO_FIRING = 'Only the claim of a firing has an outcome. The lock is still held.';
 
 const outcome = new Outcome();
 const response = new OpResponse();
@@ -152,6 +163,14 @@ function describe(slot: Slot, op: Op, notifications: NotificationWriter): number
     case Kind.release:
       notifications.counters.recordHold(outcome.heldMs);
       return ResponseFlag.hasEffect;
+    case Kind.jobGet:
+      response.sections = Section.detail;
+      response.detailBytes = renderFirings(slot, op, notifications.now);
+      response.detailAt = 0;
+      response.detailLength = response.detailBytes.length;
+      return 0;
+    case Kind.jobReset:
+    case Kind.jobSkip:
     case Kind.cancel:
       return ResponseFlag.hasEffect;
     case Kind.force:
@@ -250,6 +269,8 @@ function describeRejection(slot: Slot, op: Op): number {
   }
   if (CODES[codeOfWire(code)!].retryable) response.sections = Section.queue;
   if (code === CODES.overloaded.wire) explain(SLOT_FULL);
+  else if (code === CODES.bad_request.wire) explain(NO_FIRING);
+  else if (op.hasFiring && FIRING_REJECTIONS.has(code)) explain(FIRING_REJECTIONS.get(code)!);
   // A release that finds no claim still ends its token.
   return op.kind === Kind.release && outcome.changed ? ResponseFlag.hasEffect : 0;
 }

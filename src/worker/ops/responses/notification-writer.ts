@@ -8,7 +8,13 @@
  *   changed             new states for watchers, written when the round is sent (watches.ts)
  */
 import { delayLeftMs, oldestHolder, queueLength } from '../../../lock/lock-view.ts';
-import type { Listener, LostEvent, Waiter, MachineObserver } from '../../../lock/machine-observer.ts';
+import type {
+  JobRoom,
+  Listener,
+  LostEvent,
+  Waiter,
+  MachineObserver,
+} from '../../../lock/machine-observer.ts';
 import type { Slot } from '../../../lock/slot.ts';
 import { CODES, type ErrorCode } from '../../../platform/errors.ts';
 import { LIMITS } from '../../../platform/limits.ts';
@@ -50,6 +56,7 @@ export class NotificationWriter implements MachineObserver {
   readonly watches = new Watches();
   readonly counters: WorkerCounters;
   readonly activity: Activity;
+  readonly jobRoom: JobRoom;
   /** The open round and the current time. Set both before calling the machine. */
   round: Round;
   now = 0;
@@ -58,8 +65,9 @@ export class NotificationWriter implements MachineObserver {
   private readonly host: NotificationHost;
   private readonly to = new ReusedRecipient();
 
-  constructor(host: NotificationHost, round: Round) {
+  constructor(host: NotificationHost, round: Round, jobRoom: JobRoom) {
     this.host = host;
+    this.jobRoom = jobRoom;
     this.counters = host.counters;
     this.activity = host.activity;
     this.rejectedRequests = host.rejected;

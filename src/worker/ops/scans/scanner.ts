@@ -8,6 +8,7 @@ import type { Activity } from '../activity/activity.ts';
 import { LongestHeld } from '../activity/longest-held.ts';
 import type { OpIntake } from '../op-intake.ts';
 import { reject } from '../responses/decide.ts';
+import { JobsPage } from '../responses/job-pages.ts';
 import { ListingPage } from '../responses/listing.ts';
 import type { Round } from '../responses/round.ts';
 import { SessionsPage } from '../responses/sessions-page.ts';
@@ -38,6 +39,7 @@ export class SlotScanner implements Scanner {
     const { activity, clock, slots } = this.host;
     const { length } = slots.served.owned;
     if (query.type === 'list') return this.list(op, new ListingPage(op, query, length));
+    if (query.type === 'jobs') return this.list(op, new JobsPage(op, query, length));
     if (query.type === 'sessions') return this.list(op, new SessionsPage(op, query, length));
     const armedSlot = (number: number) => slots.restarts.complete(slots.served.owned[number]?.slot);
     const worker = {
@@ -62,7 +64,7 @@ export class SlotScanner implements Scanner {
    * The page may show effects that are not committed yet. Its round trip confirms them, but only if the term is still
    * the one that decided them.
    */
-  private *list(op: Op, page: ListingPage | SessionsPage): Scan {
+  private *list(op: Op, page: ListingPage | JobsPage | SessionsPage): Scan {
     const { clock, shards, slots } = this.host;
     const shard = shards[op.queriedShard];
     const { currentTerm: term, intake } = shard;
@@ -72,7 +74,7 @@ export class SlotScanner implements Scanner {
       const slot = slots.restarts.complete(shard.ownedSlots.get(page.nextSlot)?.slot);
       if (slot === undefined) page.skip();
       else page.add(slot, clock.now());
-      if (slot !== undefined && slot.count > 0) yield;
+      if (slot !== undefined && (slot.count > 0 || slot.jobs !== undefined)) yield;
     }
     const round = intake.roundForListing(clock.now());
     if (isValid() && round !== undefined) return page.respond(round, clock.now());

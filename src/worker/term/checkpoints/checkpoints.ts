@@ -283,9 +283,10 @@ export class Checkpoints {
     owned.slot.setClean(true);
     this.groups.remove(owned.slot);
     owned.slot.forgetEnded(now);
-    // A slot that is handed over needs a checkpoint with the remaining times, if it has a claim.
+    // A slot that is handed over needs a checkpoint with the remaining times, if it has a claim or a firing.
     // Another shard needs one in any case.
-    const isCurrent = counter === owned.checkpointCounter && (leaving === undefined || claims.count === 0);
+    const hasTimes = claims.count > 0 || owned.slot.jobBytes > 0;
+    const isCurrent = counter === owned.checkpointCounter && (leaving === undefined || !hasTimes);
     const kept = isCurrent && (leaving?.toShard === undefined || counter === 0);
     const handOverAt = leaving === undefined ? undefined : now;
     const chunks = kept ? [] : encodeCheckpoint(owned.slot, chunkBytes, handOverAt, this.buffers.copy);

@@ -75,6 +75,7 @@ export function submitBatch(context: HttpContext, exchange: Exchange, fields: Fi
     if (builder.op.kind !== Kind.acquire) {
       builder.problem(`/ops/${i}/op`, 'an atomic batch can only contain acquires');
     }
+    if (builder.op.hasFiring) builder.problem(`/ops/${i}/firing`, 'an atomic batch cannot name a firing');
     if (builder.quotedName !== '' && names.has(builder.quotedName)) {
       builder.problem(`/ops/${i}/name`, 'an earlier op of this atomic batch has the same name');
     }

@@ -1,5 +1,5 @@
 /**
- * `GET /v1/locks`: builds one page out of pages from the terms that own slots, in
+ * `GET /v1/locks` and `GET /v1/jobs`: builds one page out of pages from the terms that own slots, in
  * this process and in others.
  *
  * Locks are ordered by slot, then by the bytes of their name. A cursor is a position in
@@ -31,7 +31,13 @@ import {
   readResponse,
 } from '../../../../protocol/binary/response.ts';
 import { renderState } from '../../../../protocol/json/response.ts';
-import { ListPage, readListCover, readListEntry, readListPage } from '../../../../protocol/binary/page.ts';
+import {
+  ListPage,
+  readJobEntry,
+  readListCover,
+  readListEntry,
+  readListPage,
+} from '../../../../protocol/binary/page.ts';
 import { checkName, checkOwner, decodeText } from '../../../../protocol/field-checks.ts';
 import type { Connection } from '../../../connections/connections.ts';
 import { reportShed } from '../../../admission/expensive-reads.ts';
@@ -46,12 +52,17 @@ import { readQuery } from '../request-target.ts';
 /** After this many steps, a listing returns a shorter page. Each step takes a round trip to the shards. */
 const LIST_STEPS_MAX = 16;
 
-const PARAMETERS = ['prefix', 'owner', 'limit', 'cursor', 'sessionOwners'];
+const PARAMETERS = {
+  locks: ['prefix', 'owner', 'limit', 'cursor', 'sessionOwners'],
+  jobs: ['prefix', 'limit', 'cursor'],
+};
+type Listed = keyof typeof PARAMETERS;
 
 /** Longest key of a position: it may be one byte longer than any key of a lock. */
 const POSITION_BYTES_MAX = LIMITS.namespaceBytesMax + 1 + LIMITS.nameBytesMax + 1;
 
 interface Query {
+  readonly listed: Listed;
   readonly prefix: Buffer;
   readonly owner: Buffer;
   readonly limit: number;
@@ -60,7 +71,7 @@ interface Query {
 }
 
 interface Found extends Position {
-  /** The state of the lock as JSON, without braces. */
+  /** The state of the lock, or the job, as JSON, without braces. */
   readonly members: string;
   /** Only with `sessionOwners`. */
   readonly holders: readonly ListedHolder[];
@@ -79,25 +90,22 @@ const GAP = 'Some slots have no owner at the moment, so the list would be incomp
 const NO_SESSIONS = 'sessionOwners needs version 0.10.0 or newer in every process.';
 const NO_HOLDERS: readonly ListedHolder[] = [];
 
-export function submitListing(context: HttpContext, exchange: Exchange): void {
-  const query = readListQuery(exchange, context.routing.slots);
+export function submitListing(context: HttpContext, exchange: Exchange, listed: Listed): void {
+  const query = readListQuery(exchange, listed, context.routing.slots);
   if (query === undefined) return exchange.malformed();
   const scope = ListScope.of(exchange.identity, query.prefix);
   if (scope === undefined) return exchange.forbidden(exchange.identity.rejectTo('read'));
+  if (listed === 'jobs' && !context.routing.upgrade.isFinal) return exchange.fault('mixed_versions');
   new Listing(context, exchange, query, scope).start();
 }
 
-function readListQuery(exchange: Exchange, slots: number): Query | undefined {
-  const given = readQuery(exchange.query, PARAMETERS, exchange.problems);
+function readListQuery(exchange: Exchange, listed: Listed, slots: number): Query | undefined {
+  const given = readQuery(exchange.query, PARAMETERS[listed], exchange.problems);
   const prefix = readPrefix(exchange, given);
   const owner = Buffer.from(given.get('owner') ?? '');
   const wrongOwner = checkOwner(owner, 0, owner.length);
   if (wrongOwner !== '') exchange.problem('query/owner', wrongOwner);
-  const limitText = given.get('limit');
-  const limit = limitText === undefined ? LIMITS.listLimitDefault : Number(limitText);
-  if (!/^\d{1,4}$/.test(limitText ?? '1') || limit < 1 || limit > LIMITS.listLimitMax) {
-    exchange.problem('query/limit', `must be an integer from 1 to ${LIMITS.listLimitMax}`);
-  }
+  const limit = readLimit(exchange, given);
   const cursor = given.get('cursor');
   const from = cursor === undefined ? { slot: 0, key: Buffer.alloc(0) } : readCursor(cursor, slots);
   if (from === undefined) exchange.problem('query/cursor', 'must be the nextCursor of an earlier response');
@@ -105,7 +113,15 @@ function readListQuery(exchange: Exchange, slots: number): Query | undefined {
   if (!['true', 'false'].includes(sessionOwners))
     exchange.problem('query/sessionOwners', 'must be true or false');
   if (exchange.problems.length > 0 || from === undefined) return undefined;
-  return { prefix, owner, limit, from, withSessions: sessionOwners === 'true' || undefined };
+  return { listed, prefix, owner, limit, from, withSessions: sessionOwners === 'true' || undefined };
+}
+
+export function readLimit(exchange: Exchange, given: ReadonlyMap<string, string>): number {
+  const text = given.get('limit') ?? String(LIMITS.listLimitDefault);
+  const limit = Number(text);
+  if (!/^\d{1,4}$/.test(text) || limit < 1 || limit > LIMITS.listLimitMax)
+    exchange.problem('query/limit', `must be an integer from 1 to ${LIMITS.listLimitMax}`);
+  return limit;
 }
 
 export function readPrefix(exchange: Exchange, given: ReadonlyMap<string, string>): Buffer {
@@ -217,7 +233,7 @@ class Listing implements Connection {
     const { owner, withSessions } = this.query;
     const { routing } = this.context;
     const op = queryOp({
-      type: 'list',
+      type: this.query.listed === 'jobs' ? 'jobs' : 'list',
       prefix: this.scope.keyPrefix,
       owner,
       cursor: this.from,
@@ -260,14 +276,17 @@ class Listing implements Connection {
 
   private addPage(source: ResponseBytes, from: number, end: number): void {
     const { page, response, scope } = this;
+    const isJobs = this.query.listed === 'jobs';
     const entries: Found[] = [];
     let at = readListPage(source, from, end, page);
     for (let i = 0; i < page.count; i++) {
-      at = readListEntry(source, at, end, page, response);
+      at = isJobs ? readJobEntry(source, at, end, page) : readListEntry(source, at, end, page, response);
       const key = Buffer.from(source.bytes.subarray(page.keyAt, page.keyAt + page.keyLength));
       const nameBytes = scope.nameOf(key);
       const name = JSON.stringify(decodeText(nameBytes, 0, nameBytes.length));
-      const members = renderState(source, response, name);
+      const members = isJobs
+        ? `"name":${name},"last":${decodeText(source.bytes, page.stateAt, at - page.stateAt)}`
+        : renderState(source, response, name);
       entries.push({
         slot: page.slot,
         key,
@@ -340,7 +359,7 @@ class Listing implements Connection {
   private respond(states: readonly string[], next: Position | undefined): void {
     const locks = states.map((members) => `{${members}}`).join(',');
     const cursor = next === undefined ? '' : `,"nextCursor":"${writeCursor(next)}"`;
-    this.exchange.json(200, `{"locks":[${locks}]${cursor}}`);
+    this.exchange.json(200, `{"${this.query.listed}":[${locks}]${cursor}}`);
   }
 
   private continueAt(bound: Position, listed: Found[]): void {

@@ -49,6 +49,10 @@ export class OneRequest {
   idempotencyKey = '';
   /** Query parameters of a forced release. */
   force: ReadonlyMap<string, string> | undefined;
+  /** What a release reports about its firing. */
+  outcome: string | undefined;
+  /** Which of a job's firings to get. */
+  page: { readonly limit: number; readonly before: number } | undefined;
 
   constructor(kind: number) {
     this.kind = kind;
@@ -118,7 +122,7 @@ function buildOne(
   request: OneRequest,
   fields: Fields | typeof SCANNED,
 ): void {
-  const { kind, name, session, lockToken, idempotencyKey, force } = request;
+  const { kind, name, session, lockToken, idempotencyKey, force, outcome, page } = request;
   builder.clear();
   builder.begin(kind, '', exchange.identity.caller);
   if (typeof name === 'string') builder.nameText(name, 'path/name');
@@ -130,6 +134,11 @@ function buildOne(
   }
   if (idempotencyKey !== '') builder.idempotencyKeyHeader(idempotencyKey);
   if (force !== undefined) builder.force(force);
+  if (outcome !== undefined) builder.outcome(outcome, 'query/outcome');
+  if (page !== undefined) {
+    builder.op.limit = page.limit;
+    builder.op.firingsBefore = page.before;
+  }
   if (fields === SCANNED) builder.scannedBody(scan);
   else builder.fields(fields, FieldSource.body, []);
   const hasToken = fields === SCANNED ? builder.op.tokenLength !== 0 : 'lockToken' in fields;

@@ -1,0 +1,54 @@
+/** What time does to the records of a slot: it drops old ones, and is itself stored now and then. */
+import type { Decision } from './decision.ts';
+import { changeJobs } from './firings.ts';
+import { type FiringRecord, FIRINGS_RETAINED, type JobTable } from './table/job-table.ts';
+
+/** A crash loses at most this share of a run, and of a keep, within these bounds. */
+const UNSAVED_SHARE = 0.1;
+const UNSAVED_MS = { min: 500, max: 600_000 } as const;
+
+export type Sweeping = Pick<Decision, 'slot' | 'effects' | 'now'>;
+
+/** Whether the record may go when room is short: everything but a claim's, and a success within its keep. */
+export function isSpare({ claim, outcome, keptUntil }: FiringRecord, clockMs: number): boolean {
+  return claim === 0 && (outcome !== 'succeeded' || keptUntil <= clockMs);
+}
+
+/**
+ * Drops the records whose time is over. Returns false if it must be called again.
+ *
+ * @param hasSpace whether the entry takes one more effect
+ * @param spareUntil also drops the spare records that ended at or before this time (ms since 1970)
+ */
+export function sweepJobs(sweeping: Sweeping, hasSpace: () => boolean, spareUntil = 0): boolean {
+  const table = sweeping.slot.jobTable();
+  const clockMs = table.clockAt(sweeping.now);
+  table.dueAtMs = table.shortestKeepMs = Infinity;
+  for (const job of table.jobs.values()) {
+    let kept = 0;
+    for (let firing = job.newest; firing !== undefined; firing = firing.older) {
+      const isOver = firing.claim === 0 && firing.keptUntil <= clockMs;
+      const isRetained = firing.keepMs === 0 && kept < FIRINGS_RETAINED;
+      if ((!isOver || isRetained) && !(firing.endedAt <= spareUntil && isSpare(firing, clockMs))) {
+        kept++;
+        if (!isOver && firing.claim === 0) table.expects(firing);
+      } else if (hasSpace()) changeJobs(sweeping, { kind: 'dropped', jobKey: job.key, key: firing.key });
+      else {
+        table.dueAtMs = table.shortestKeepMs = 0;
+        return false;
+      }
+    }
+  }
+  return true;
+}
+
+/** Whether a keep is running, and so much running time is not stored that a crash would prolong it noticeably. */
+export function isClockDue(table: JobTable, now: number): boolean {
+  const shareMs = UNSAVED_SHARE * Math.min(now - table.startedAt, table.shortestKeepMs);
+  const unsavedMs = table.clockAt(now) - table.clockMs;
+  return table.dueAtMs < Infinity && unsavedMs >= Math.min(UNSAVED_MS.max, Math.max(UNSAVED_MS.min, shareMs));
+}
+
+export function storeClock(sweeping: Sweeping): void {
+  changeJobs(sweeping, { kind: 'clock' });
+}

@@ -1,0 +1,28 @@
+/** The schemas of the routes under /v1/jobs. */
+import * as z from 'zod';
+import { CLAIM_FIELDS } from '../claim-fields.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import { text } from './schemas.ts';
+
+const firingKey = text(1, LIMITS.firingKeyBytesMax);
+const keepMs = CLAIM_FIELDS.ttlMs.optional();
+
+const { name, owner } = CLAIM_FIELDS;
+const time = z.string().meta({ format: 'date-time' });
+const nextCursor = z.string().optional();
+
+const firing = z
+  .object({
+    key: z.string(),
+    outcome: z.enum(['running', 'succeeded', 'failed', 'lost']),
+    owner,
+    startedAt: time,
+    endedAt: time.nullable().describe('Null while it is running'),
+    attempts: z.int().min(0).describe('How often it has started. 0 if it was skipped instead'),
+  })
+  .describe('The record of a firing. Its owner and times are those of the latest attempt');
+
+export const job = z.object({ name, firings: z.array(firing).describe('Newest first'), nextCursor });
+export const jobList = z.object({ jobs: z.array(z.object({ name, last: firing })), nextCursor });
+export const resetBody = z.strictObject({ key: firingKey });
+export const skipBody = z.strictObject({ key: firingKey, keepMs });
