@@ -100,6 +100,8 @@ function comparable(response: Fields, request: ApiRequest): unknown {
       if (value === (request.newLockToken ?? request[field])) return undefined;
       return request.idempotencyKey === undefined ? 'generated' : value;
     }
+    // A slot's counter begins at the clock's milliseconds, times 1,000.
+    if (field === 'fencingToken' || field === 'revision') return Number(value) % 1_000;
     return field.endsWith('Ms') && field !== 'ttlMs' ? 'a time' : value;
   });
   return JSON.parse(text);

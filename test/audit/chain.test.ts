@@ -38,6 +38,26 @@ describe('a chain of events', () => {
     );
   });
 
+  it.each([
+    ['no gap if the jump of a counter continues it', 0, []],
+    ['a gap if the jump follows an older copy', 1, ['no events of numbers 1003 to 2000']],
+  ])('has %s', (_, lostGrants, problems) => {
+    const [original, copy] = [new Entries(), new Entries()];
+    const chain = newChain();
+    const texts: string[] = [];
+    const grant = (entries: Entries, name: string): Uint8Array =>
+      entries.run({ kind: 'acquire', name, token: 't' });
+    const add = (entry: Uint8Array): number => texts.push(...chain.add('s0', entry).map(textOf));
+    for (const { rig } of [original, copy]) rig.slot.awaitFloor(() => 1_000);
+    grant(copy, 'a');
+    add(grant(original, 'a'));
+    for (let i = 0; i < lostGrants; i++) add(grant(original, 'lost'));
+    copy.rig.slot.awaitFloor(() => 2_000);
+    add(grant(copy, 'b'));
+    expect(parseEvent(texts.at(-1)!)).toMatchObject({ lock: 'b', fencingToken: 2_001 });
+    expect(verifySlot(texts, chain.takeChanged().get(SLOT)?.hash).problems).toEqual(problems);
+  });
+
   it('reveals removed, modified and reordered events, and a truncated end', () => {
     const entries = new Entries();
     const chain = newChain();

@@ -65,6 +65,7 @@ describe.skipIf(etcdMissing)('a shard that lost everything', () => {
     expect((await command(second.url, ...confirmed)).stderr).toContain('s1 has data');
 
     const [member] = shards[1].members;
+    const lostAtUs = Date.now() * 1_000;
     await member.kill();
     await rm(join(folder.path, 's1', 'm0', 'data'), { recursive: true });
     await member.start();
@@ -86,7 +87,7 @@ describe.skipIf(etcdMissing)('a shard that lost everything', () => {
     const again = await Promise.all(names.map((name) => client.acquire(name)));
     expect(new Set(again.map(({ status }) => status))).toEqual(new Set([409, 201]));
     for (const { status, body } of again)
-      if (status === 201) expect(body.fencingToken).toBeGreaterThan(2 ** 32);
+      if (status === 201) expect(body.fencingToken).toBeGreaterThan(lostAtUs);
 
     await first.start();
     await processes.settled();

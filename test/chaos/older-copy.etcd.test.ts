@@ -31,6 +31,9 @@ describe.skipIf(etcdMissing)('an etcd that went back in time', () => {
     await folder?.remove();
   });
 
+  /** The highest fencing token that the copy lacks. */
+  let highest = 0;
+
   it('is not served until an operator accepts it, and grants no lock that is held', async () => {
     const [member] = etcd.members;
     const clients = processes.places.map(({ url }) => new HttpClient(url));
@@ -41,8 +44,9 @@ describe.skipIf(etcdMissing)('an etcd that went back in time', () => {
     await cp(data, copy, { recursive: true });
     await member.start();
     for (let i = 0; i < LOCKS; i++) {
-      let status = 0;
-      while (status !== 201) ({ status } = await clients[i % 2].acquire(`held-${i}`, TTL));
+      let reply = await clients[i % 2].acquire(`held-${i}`, TTL);
+      while (reply.status !== 201) reply = await clients[i % 2].acquire(`held-${i}`, TTL);
+      highest = Math.max(highest, reply.body.fencingToken);
     }
 
     await member.stop();
@@ -73,7 +77,7 @@ describe.skipIf(etcdMissing)('an etcd that went back in time', () => {
     expect((await clients[1].acquire('in-the-copy')).status).toBe(409);
     for (let i = 0; i < LOCKS; i++) {
       const { status, body } = await clients[i % 2].acquire(`held-${i}`);
-      expect([status, body.fencingToken > 2 ** 32]).toEqual([201, true]);
+      expect([status, body.fencingToken > highest]).toEqual([201, true]);
     }
   });
 
@@ -90,7 +94,7 @@ describe.skipIf(etcdMissing)('an etcd that went back in time', () => {
     await place.start();
     const client = new HttpClient(place.url);
     const before = await client.acquire('held-0', TTL);
-    expect([before.status, before.body.fencingToken < 2 ** 32]).toEqual([201, true]);
+    expect([before.status, before.body.fencingToken > highest]).toEqual([201, true]);
 
     const flags = ['--unnoticed', '--accept-two-holders'];
     const accepted = await holdfast(['shards', 'restored', 's0', ...flags], folder.path, {
@@ -102,7 +106,7 @@ describe.skipIf(etcdMissing)('an etcd that went back in time', () => {
     // that the term ended.
     const first = await client.acquire('held-1');
     const after = first.body.code === 'shard_unavailable' ? await client.acquire('held-1') : first;
-    expect([after.status, after.body.fencingToken > 2 ** 32]).toEqual([201, true]);
+    expect([after.status, after.body.fencingToken > highest]).toEqual([201, true]);
   });
 
   it('is halted after a restart if it lacks one commit, although its revision is higher', async () => {

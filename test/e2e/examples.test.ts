@@ -39,14 +39,18 @@ const SUCCESS = { code: 0, stderr: '', left: [] };
 it.concurrent('fencing rejects the late write, as Getting started shows', async ({ expect }) => {
   const run = await runExample([...NPM, 'fencing']);
   expect(run).toMatchObject(SUCCESS);
-  expect(run.stdout).toContain('A writes "final text by A" with token 1: rejected with 412.');
+  expect(run.stdout).toMatch(/A writes "final text by A" with token \d{16}: rejected with 412/);
   expect(run.stdout).toContain('The document is "final text by B".');
 
   const guide = readFileSync(join(ROOT, 'docs/guides/getting-started.md'), 'utf8');
   const shown = [...guide.matchAll(/^```text\n(.*?)^```$/gms)].flatMap(([, block]) => block.split('\n'));
-  // B's token depends on whether it had to queue.
-  const printed = run.stdout.replaceAll(/token [2-9]\b/g, 'token 4').split('\n');
-  expect(printed.slice(1).filter(Boolean)).toEqual(shown.filter(Boolean));
+  // Tokens depend on the clock, so they are compared by their order.
+  const ranked = (lines: string[]): string => {
+    const text = lines.filter(Boolean).join('\n');
+    const tokens = [...new Set(text.match(/\d{16}/g))].sort();
+    return text.replaceAll(/\d{16}/g, (token) => `#${tokens.indexOf(token)}`);
+  };
+  expect(ranked(run.stdout.split('\n').slice(1))).toBe(ranked(shown));
 });
 
 it.concurrent('leader elects each replica in turn, with rising tokens', async ({ expect }) => {

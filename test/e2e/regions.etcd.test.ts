@@ -146,6 +146,17 @@ describe.skipIf(etcdMissing)('three regions', () => {
     },
   );
 
+  test("the first place's long spelling can't be acquired, but its claims can still be addressed", async () => {
+    const { http } = sites['us-east'];
+    const name = '@global:order-7';
+    expect((await http.acquire(name)).body).toMatchObject({
+      code: 'bad_request',
+      detail: expect.stringContaining('"order-7"'),
+    });
+    expect((await http.batch([{ op: 'acquire', name }])).body.results[0].status).toBe(400);
+    expect((await http.renew(name, crypto.randomUUID())).body.code).toBe('not_held');
+  });
+
   test('an unknown place is rejected, and a listing has the locks of all places', async () => {
     const { http } = sites['us-east'];
     const { status, body } = await http.acquire('@mars:order-7');

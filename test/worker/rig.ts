@@ -60,6 +60,17 @@ type ProcessSettings = Pick<
 };
 
 let lastId = 0;
+let newGate = (): UpgradeGate => UpgradeGate.opened();
+
+/**
+ * For the rest of the test, counters begin at 1 and never jump to the clock. A jump would hide a counter that was
+ * lost on its way to the next owner.
+ */
+export function withoutTokenFloor(): void {
+  const before = newGate;
+  newGate = () => new UpgradeGate();
+  onTestFinished(() => void (newGate = before));
+}
 
 export class WorkerRig {
   readonly scheduler: Scheduler;
@@ -74,7 +85,7 @@ export class WorkerRig {
   private readonly random: Random;
 
   /** For a shut gate, replace it before the workers start. */
-  upgrade = UpgradeGate.opened();
+  upgrade = newGate();
 
   private constructor(seed: number, shards: number) {
     this.random = new Random(seed);

@@ -184,7 +184,7 @@ function addWatchAndVerify(program: Command): void {
     `
 holdfast verify || exit           # in a command of holdfast run
 holdfast verify deploy || exit    # the token is HOLDFAST_LOCK_TOKEN
-holdfast verify deploy --fencing-token 7 || exit`,
+holdfast verify deploy --fencing-token 1799125172350007 || exit`,
   )
     .option('--fencing-token <n>', 'fencing token to verify', integer(1, Number.MAX_SAFE_INTEGER))
     .action((name: string | undefined, flags: VerifyFlags) =>

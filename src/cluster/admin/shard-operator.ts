@@ -226,7 +226,7 @@ export class ShardOperator {
       const after = await this.loadsOf(stores);
       return Array.from({ length: routing.slots }, (_, slot) => {
         const now = after.get(slot)?.counter ?? 0;
-        return now - (before.get(slot)?.counter ?? now);
+        return Math.max(0, now - (before.get(slot)?.counter ?? now));
       });
     });
     const proposed = this.proposeWeights(loads);

@@ -3,8 +3,8 @@
  * which needs no surviving data: a slot makes fewer than a million changes per second, so its counter never
  * overtakes the clock. For the same reason, a floor must not be ahead of a correct clock.
  *
- * If the clock is behind an earlier floor, the count of restores takes over: every token is below
- * (restores + 1) × RAISE. Older versions use only that rule, so the count jumps along with the floor.
+ * If the clock is behind an earlier floor, the count of restores keeps the marks in order, and rises along with the
+ * floor for that purpose. Tokens then rise only if the clock of the slot's next owner is right (token-floor.ts).
  */
 import { Buffer } from 'node:buffer';
 import { LIMITS } from '../../platform/limits.ts';

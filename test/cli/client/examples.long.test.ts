@@ -113,7 +113,7 @@ describe('the shell examples', () => {
     const lock = await live.client().acquire(name);
     const { lockToken, fencingToken } = lock;
     workspace.script('bin/token', `echo '${lockToken}' >token-file`);
-    const script = `token; ${example.replace('token 7', `token ${fencingToken}`)}`;
+    const script = `token; ${example.replace(/token \d+/, `token ${fencingToken}`)}`;
     const variables = example.startsWith('holdfast verify ||')
       ? { HOLDFAST_LOCK: name, HOLDFAST_FENCING_TOKEN: String(fencingToken) }
       : { HOLDFAST_LOCK_TOKEN: example.includes('<') ? '' : lockToken };

@@ -109,9 +109,14 @@ const apply = (): ReturnType<HttpClient['call']> => {
 };
 
 it('shards restored pauses a rebalance, because other shards may still have to be accepted', async () => {
+  const restoreOf = async () =>
+    Number((await fetch(`${server.url}/healthz`)).headers.get('holdfast-restore'));
+  const afterFirst = await restoreOf();
+  expect(afterFirst).toBeGreaterThan(0);
   expect((await apply()).status).toBe(200);
   expect((await run('shards restored s2 --unnoticed --longest-ttl 1s')).stdout).toContain('shards resume');
   expect(JSON.parse((await run('shards status --json')).stdout)).toMatchObject({ paused: true });
+  expect(await restoreOf()).toBeGreaterThan(afterFirst);
 });
 
 it('keeps what it replaces, and raises the tokens again although the clock went back', async () => {

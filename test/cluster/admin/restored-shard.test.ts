@@ -1,5 +1,5 @@
 /** A shard that went back in time, from the moment an operator accepts its data until it is served again. */
-import { expect, it } from 'vitest';
+import { beforeEach, expect, it } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { Term, type TermObserver } from '../../../src/worker/term/term.ts';
 import { acceptRestored, hasData } from '../../../src/cluster/admin/restored-shard.ts';
@@ -17,12 +17,14 @@ import {
   RESTORES_KEY,
   slotKey,
 } from '../../../src/storage/slots/records.ts';
-import { acquire, WorkerRig, type RigWorker, SLOTS, SOON_MS } from '../../worker/rig.ts';
+import { acquire, WorkerRig, type RigWorker, SLOTS, SOON_MS, withoutTokenFloor } from '../../worker/rig.ts';
 import { CALM, ModelConnection } from '../../sim/world/model-connection.ts';
 import { ModelStore } from '../../sim/world/model-store.ts';
 import { Random } from '../../../harness/random.ts';
 import { Domain } from '../../sim/world/scheduler.ts';
 import { SimClock } from '../../sim/world/sim-clock.ts';
+
+beforeEach(withoutTokenFloor);
 
 const WAIT_MS = 60_000;
 const RAISE = 2 ** 32;

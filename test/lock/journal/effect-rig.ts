@@ -1,5 +1,6 @@
 /** Creates random effects of every kind, writes them, and reads them as plain objects. */
 import fc from 'fast-check';
+import { LIMITS } from '../../../src/platform/limits.ts';
 import {
   type Effect,
   EffectKind,
@@ -39,6 +40,10 @@ function copyOf(effect: Effect): Seen {
       return { ...seen, ttlMs, metadata };
     case EffectKind.cleared:
       return { ...seen, cleared, metadata, principal };
+    case EffectKind.adopted:
+      return { ...seen, ttlMs, token: text(effect.tokenAt, effect.tokenLength) };
+    case EffectKind.raised:
+      return { kind, slot, number, fencingToken: 0, to: effect.counter };
     case EffectKind.joined:
       return { ...seen, of: effect.joinedSlot, state: effect.joinedState };
     default:
@@ -189,6 +194,15 @@ function writeEnd(writer: EffectWriter, slot: Slot, row: number, made: Made, see
     case EffectKind.promoted:
       writer.promoted(slot, row);
       return { ...seen, reason: 0 };
+    case EffectKind.adopted:
+      writer.adopted(slot, row);
+      return { ...seen, ttlMs: made.ttlMs, token: made.token };
+    case EffectKind.raised: {
+      const number = (slot.counter = Math.min(made.number, LIMITS.tokenFloorMax - 1));
+      const to = Math.min(number + 1 + made.back, LIMITS.tokenFloorMax);
+      writer.raised(slot, to);
+      return { kind: made.kind, slot: made.slot, number, fencingToken: 0, to };
+    }
     case EffectKind.downgraded:
       writer.downgraded(slot, row);
       return { ...seen, reason: 0 };

@@ -107,7 +107,7 @@ describe('a malformed entry', () => {
     ['another version', [2], 0],
     ['zeros', [ENTRY_VERSION, 0, 0, 0], 3],
     ['kind 0', [ENTRY_VERSION, 0x10, 18, 5], 1],
-    ['an unknown kind', [ENTRY_VERSION, 0x0d, 18, 5], 1],
+    ['an unknown kind', [ENTRY_VERSION, 0x00, 18, 5], 1],
     ['a downgrade with flags', [ENTRY_VERSION, 0x1c, 18, 5], 1],
     ['one permit, which is never stored', [ENTRY_VERSION, 0x91, 1, 5, 0x82, 1, 2, 3, 4, 9, 1, 3, 1], 12],
     ['more permits than the limit', [ENTRY_VERSION, 0x91, 1, 5, 0x82, 1, 2, 3, 4, 9, 1, 3, 4], 12],

@@ -92,7 +92,7 @@ describe.each([
       expect(shown).not.toHaveProperty('principal');
     }
     expect(rowsOf(rig.slot)).toMatchObject([{ owner: '' }]);
-    expect(rig.run(on('sessionRenew', `${principal}x`)).code).toBe('session_ended');
+    expect(rig.run(on('sessionRenew', `${principal}x`)).code).toBe(principal === '' ? '' : 'session_ended');
     expect(rig.run(on('sessionRenew', principal)).status).toBe(200);
     expect(rig.run(on('sessionEnd', principal)).status).toBe(200);
     expect(endedLabels(trail.take(0, 0)!)).toEqual(['']);

@@ -45,7 +45,7 @@ export class PublishedAudit {
       for (const { key, value } of applied.at < from ? [] : applied.changes) {
         if (value === undefined || !key.startsWith(TRAIL_PREFIX)) continue;
         readTrail(value, ({ kind, slot, number }) => {
-          if (kind !== TrailKind.none)
+          if (kind !== TrailKind.none && kind !== TrailKind.raised)
             this.missing.set(`${slot}/${number}`, (this.missing.get(`${slot}/${number}`) ?? 0) + 1);
         });
       }

@@ -124,6 +124,7 @@ export class Stage {
   get journal(): string[] {
     return this.writes
       .flatMap(({ key, value }) => (key.startsWith(JOURNALS) && value ? describeEntry(value) : []))
+      .filter(({ effect }) => effect !== 'raised')
       .map(inWords);
   }
 

@@ -65,3 +65,12 @@ describe('places', () => {
     expect(['@mars:x', '@mars', 'mars:x'].map(namesPlace)).toEqual([true, false, false]);
   });
 });
+
+it('an acquire may not spell out the first place, and the error names the short spelling', () => {
+  const twoPlaces = new Places(['global', 'global-2'].map((name) => ({ name, slots: 512 })));
+  const check = (name: string): string =>
+    twoPlaces.checkAcquired(Buffer.from(`ns\0${name}:`), 3, 3 + name.length);
+  expect(check('@global:order-7')).toContain('acquire "order-7" instead');
+  for (const name of ['order-7', '@global', '@global-2:order-7', 'x@global:order-7'])
+    expect(check(name)).toBe('');
+});

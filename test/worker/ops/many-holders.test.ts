@@ -51,9 +51,9 @@ describe('a lock with several holders', () => {
 
   it('rejects another mode and reports the mode in use', async () => {
     const { rig, a } = await alone();
-    await a.ask(places('a'));
+    const { fencingToken } = await a.ask(places('a'));
     const said = await a.ask(claim('b'));
-    expect(said).toMatchObject({ status: 409, code: 'mode_conflict', owner: 'a', fencingToken: 1 });
+    expect(said).toMatchObject({ status: 409, code: 'mode_conflict', owner: 'a', fencingToken });
     expect(said).toMatchObject({
       detail: 'The lock is in use as a semaphore with limit 3.',
       mode: 'semaphore',

@@ -84,7 +84,7 @@ describe('a wait', () => {
 
   it('that times out reports the holder', async () => {
     const { rig, a } = await alone();
-    await a.ask(claim('first'));
+    const { fencingToken } = await a.ask(claim('first'));
     const [second] = a.send([wait('second', { waitMs: 700 })]);
     const sentAt = rig.now;
     expect(await rig.until(() => a.responses.has(second), 1_000)).toBe(true);
@@ -92,7 +92,7 @@ describe('a wait', () => {
     expect(rig.now - sentAt).toBeLessThan(700 + 3 * LIMITS.workerTickMs);
     const said = a.responses.get(second)!;
     expect(said).toMatchObject({ status: 409, code: 'wait_timeout', sections: ['holder', 'queue'] });
-    expect(said).toMatchObject({ owner: 'first', fencingToken: 1, retryAfterMs: LIMITS.retryAfterMs });
+    expect(said).toMatchObject({ owner: 'first', fencingToken, retryAfterMs: LIMITS.retryAfterMs });
     expect(said.expiresInMs).toBeGreaterThan(29_000);
     // The position in the queue is free.
     const [third] = a.send([wait('third')]);

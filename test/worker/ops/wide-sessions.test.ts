@@ -124,7 +124,7 @@ it('creates no stub on its own in a slot that has arrived since its last renewal
 
 it("creates no stub on its own after an older version's keep-alive, or for another principal", async () => {
   const { rig, a } = await alone();
-  await renew(a);
+  await renew(a, UNKNOWN_AGE_MS, { principal: 'holder' });
   expect(await a.ask({ ...bound(3), principal: 'stranger' })).toMatchObject({ code: 'session_ended' });
   await a.ask(stubOp('stubRenew', a));
   expect(await a.ask(bound(3))).toMatchObject({ code: 'session_ended' });
@@ -145,5 +145,18 @@ it('renews the locks in slots that it has kept through the end of its term', asy
     await rig.run(TTL_MS - 1_500);
   }
   for (const slot of allSlots()) expect(await isHeld(a, slot)).toBe(true);
+  rig.checkRun();
+});
+
+it('renews all stubs of a session whose requests come with and without a principal', async () => {
+  const { rig, a } = await alone();
+  await renew(a);
+  await a.ask(bound(3));
+  await a.ask({ ...bound(4), principal: 'shop' });
+  for (const principal of ['shop', '', '', 'shop', 'shop']) {
+    await renew(a, 100, { principal });
+    await rig.run(TTL_MS - 1_500);
+  }
+  expect([await isHeld(a, 3), await isHeld(a, 4)]).toEqual([true, true]);
   rig.checkRun();
 });

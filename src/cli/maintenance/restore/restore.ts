@@ -62,8 +62,8 @@ interface Result {
 }
 
 const CLOCK_BEHIND =
-  'the clock is behind the backup or an earlier restore, so fencing tokens are only above those that the ' +
-  'surviving data shows. If the clock is wrong, correct it and run this command again before you start Holdfast';
+  'the clock is behind the backup or an earlier restore. If it is wrong, correct it before you start Holdfast, ' +
+  'because fencing tokens continue from it';
 
 /** @throws ConfigError, CommandError */
 export async function restore(dir: string, flags: RestoreFlags): Promise<void> {

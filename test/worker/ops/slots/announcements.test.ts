@@ -2,10 +2,20 @@
  * What a worker announces to its front when it gets or loses slots, and what it does
  * with ops that were routed before the front knew.
  */
-import { describe, expect, it, vi } from 'vitest';
+import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { ShardError } from '../../../../src/storage/store.ts';
 import { termKey } from '../../../../src/storage/slots/records.ts';
-import { acquire, type SeenMessage, WorkerRig, type RigWorker, setLimits, SOON_MS } from '../../rig.ts';
+import {
+  acquire,
+  type SeenMessage,
+  WorkerRig,
+  type RigWorker,
+  setLimits,
+  SOON_MS,
+  withoutTokenFloor,
+} from '../../rig.ts';
+
+beforeEach(withoutTokenFloor);
 
 function kinds(heard: readonly SeenMessage[]): string[] {
   return heard.map(({ kind }) => kind);

@@ -1,5 +1,5 @@
 /** Handovers that fail halfway: a process dies, a reply is lost, or the state is large. */
-import { describe, expect, it, vi } from 'vitest';
+import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { LIMITS, ttlPadMs } from '../../../../src/platform/limits.ts';
 import type { SlotRecord } from '../../../../src/storage/slots/records.ts';
 import { ShardError } from '../../../../src/storage/store.ts';
@@ -14,7 +14,10 @@ import {
   setLimits,
   type SlotOp,
   SOON_MS,
+  withoutTokenFloor,
 } from '../../rig.ts';
+
+beforeEach(withoutTokenFloor);
 
 const GIVEN = (record: SlotRecord): boolean => record.next !== null;
 

@@ -2,7 +2,7 @@
  * Slots that move from one living term to another: for balance, or because their
  * owner is stopping or can't be reached.
  */
-import { describe, expect, it, vi } from 'vitest';
+import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { LIMITS, ttlPadMs } from '../../../../src/platform/limits.ts';
 import { decodeSlotRecord, SLOT_PREFIX, TERM_PREFIX } from '../../../../src/storage/slots/records.ts';
 import {
@@ -16,7 +16,10 @@ import {
   type SlotOp,
   SLOTS,
   SOON_MS,
+  withoutTokenFloor,
 } from '../../rig.ts';
+
+beforeEach(withoutTokenFloor);
 
 /** `a` serves all slots alone, with a claim of 30 s in each. */
 async function held(): Promise<{ rig: WorkerRig; a: RigWorker; grantedAt: number }> {

@@ -1,11 +1,22 @@
 /** Moves between two shards that overlap with something else. The simulation seldom or never gets there. */
 import { Buffer } from 'node:buffer';
-import { expect, it } from 'vitest';
+import { beforeEach, expect, it } from 'vitest';
 import { LIMITS } from '../../../../src/platform/limits.ts';
 import { LOST_KEY, slotKey, termKey } from '../../../../src/storage/slots/records.ts';
 import { givenUpKey } from '../../../../src/storage/slots/lost-shard.ts';
 import { holdUp } from '../../attached-clients-rig.ts';
-import { acquire, allSlots, type RigWorker, setLimits, SLOTS, SOON_MS, WorkerRig } from '../../rig.ts';
+import {
+  acquire,
+  allSlots,
+  type RigWorker,
+  setLimits,
+  SLOTS,
+  SOON_MS,
+  WorkerRig,
+  withoutTokenFloor,
+} from '../../rig.ts';
+
+beforeEach(withoutTokenFloor);
 
 const REBALANCED_MS = LIMITS.rebalanceDelayMs + 2_000;
 /** With these limits, a slot with MANY_LOCKS needs several commits. */
