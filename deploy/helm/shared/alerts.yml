@@ -272,6 +272,25 @@ groups:
           summary: Locks use {{ $value | humanizePercentage }} of the {{ $labels.resource }} that they may use
           description: At 100%, requests that add state are rejected. An application may be leaking locks.
           runbook: docs/operating/alerts.md#holdfastfillingup
+      - alert: HoldfastJobFailed
+        # The second part is for failing jobs that have no series of their own.
+        expr: >-
+          max by (job, lock_namespace, name) (holdfast_job_failing) > 0
+          or sum by (job) (holdfast_jobs_failing) > sum by (job) (holdfast_job_failing or 0 * holdfast_jobs)
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: The latest firing of {{ or $labels.name "a job" }} has failed
+          description: Nobody runs it again by itself. holdfast jobs ls shows the last firing of each job.
+          runbook: docs/operating/alerts.md#holdfastjobfailed
+      - alert: HoldfastFiringsFillingUp
+        expr: max by (job) (holdfast_firing_room_used_ratio) > 0.65
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: Records of firings use {{ $value | humanizePercentage }} of their room
+          description: From 75% on, some firings are rejected before they run. Locks are not affected.
+          runbook: docs/operating/alerts.md#holdfastfiringsfillingup
       - alert: EtcdDatabaseLarge
         # The forecast must hold for longer than its window, so a single jump in size does not count as growth.
         expr: >-

@@ -1,7 +1,7 @@
 /**
  * Builds the response to `GET /metrics`: the counters of all workers, summed at each scrape, and the process
  * metrics. Dashboards rely on the names, so they must not change. Labels are operations, error codes and
- * shards, never lock names.
+ * shards, never lock names: those of jobs are in jobs.ts.
  */
 import { Counter, Gauge, Registry, collectDefaultMetrics, type Metric } from 'prom-client';
 import { CODES, codeOfWire } from '../errors.ts';

@@ -329,6 +329,25 @@ tests:
           - { labels: '{alertname="HoldfastFillingUp", resource="memory"}', value: 1 }
           - { labels: '{alertname="MemoryFull"}', value: 1 }
 
+  - name: a job that keeps failing, one that recovers, and one without series
+    interval: 1m
+    input_series:
+      - { series: 'holdfast_job_failing{job="holdfast", name="report"}', values: '1x10' }
+      - { series: 'holdfast_job_failing{job="holdfast", name="backup"}', values: '1x2 0x8' }
+      - { series: 'holdfast_jobs{job="holdfast"}', values: '2x10' }
+      - { series: 'holdfast_jobs_failing{job="holdfast"}', values: '2x2 1x8' }
+      - { series: 'holdfast_jobs{job="other"}', values: '1x10' }
+      - { series: 'holdfast_jobs_failing{job="other"}', values: '1x10' }
+      - { series: 'holdfast_firing_room_used_ratio{job="holdfast"}', values: '0.5x10' }
+      - { series: 'holdfast_firing_room_used_ratio{job="other"}', values: '0.7x10' }
+    promql_expr_test:
+      - expr: group by (alertname, job, name) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{alertname="HoldfastJobFailed", job="holdfast", name="report"}', value: 1 }
+          - { labels: '{alertname="HoldfastJobFailed", job="other"}', value: 1 }
+          - { labels: '{alertname="HoldfastFiringsFillingUp", job="other"}', value: 1 }
+
   - name: a queue that stays, and one that comes and goes
     interval: 1m
     input_series:
