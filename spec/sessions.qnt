@@ -31,17 +31,12 @@ module sessions {
   type Home = { until: int, isServed: bool, isWide: bool, listed: Set[int], active: Set[int], intactAt: int }
   /// `lock` is "none", "joined", "granted" or "reported". `stubUntil` is 0 without a stub. Until `openUntil`, the
   /// deadline of the slot's term, an acquire may create one. `hasArrived`: that term has not renewed the slot yet.
-  type Slot = { owner: int, lock: str, stubUntil: int, openUntil: int, endedAt: int, hasArrived: bool }
+  /// `hasLoss`: the slot has stored that a lock of the session has expired.
+  type Slot = { owner: int, lock: str, stubUntil: int, openUntil: int, endedAt: int, hasArrived: bool, hasLoss: bool }
   /// `state` is as in keep-alive.ts, where "idle" leads to reading the home. `home` is what the request has read.
   type Request = { state: str, startedAt: int, home: Home, left: Set[int] }
   /// What the invariants need. No step of the protocol reads it.
-  type History = {
-    promisedUntil: int,
-    lostSlots: Set[int],
-    lostAt: int,
-    wasHomeRestarted: bool,
-    events: Set[str],
-  }
+  type History = { promisedUntil: int, lostSlots: Set[int], events: Set[str] }
   /// `lossAt` is each worker's record of expired claims.
   type World = { now: int, home: Home, slots: int -> Slot, lossAt: int -> int, requests: str -> Request, history: History }
 
@@ -71,11 +66,11 @@ module sessions {
         home: home,
         slots: SLOTS.mapBy(s => {
           owner: s, lock: if (s == 1) "reported" else "none", stubUntil: if (s == 1) TTL else 0,
-          openUntil: if (isWide) TTL else 0, endedAt: NEVER, hasArrived: not(isWide),
+          openUntil: if (isWide) TTL else 0, endedAt: NEVER, hasArrived: not(isWide), hasLoss: false,
         }),
         lossAt: WORKERS.mapBy(_ => NEVER),
         requests: REQUESTS.mapBy(_ => { state: "idle", startedAt: 0, home: home, left: Set() }),
-        history: { promisedUntil: TTL, lostSlots: Set(), lostAt: NEVER, wasHomeRestarted: false, events: Set() },
+        history: { promisedUntil: TTL, lostSlots: Set(), events: Set() },
       },
       removed' = guard,
     }
@@ -93,12 +88,12 @@ module sessions {
   pure def expire(v: World, s: int): World = {
     val slot = v.slots.get(s)
     val at = slot.stubUntil
-    val lost = { ...v.history, lostSlots: v.history.lostSlots.union(Set(s)), lostAt: max(v.history.lostAt, at) }
+    val lost = { ...v.history, lostSlots: v.history.lostSlots.union(Set(s)) }
     if (slot.owner == NOBODY or at == 0 or at > v.now) v
     else if (slot.lock.in(Set("none", "joined"))) v.withSlot(s, { ...slot, stubUntil: 0 })
     else {
       val ended = { ...v, lossAt: v.lossAt.setBy(slot.owner, before => max(before, at)) }
-        .withSlot(s, { ...slot, lock: "none", stubUntil: 0, endedAt: at })
+        .withSlot(s, { ...slot, lock: "none", stubUntil: 0, endedAt: at, hasLoss: true })
       if (slot.lock != "reported") ended
       else { ...ended, history: lost }.noting(if (at < v.history.promisedUntil) "expiredEarly" else "expired")
     }
@@ -152,12 +147,9 @@ module sessions {
   /// A keep-alive returns 200.
   pure def renewed(v: World, r: Request): World = {
     val h = v.history
-    val isExcused = and {
-      r.home.isWide, h.wasHomeRestarted, h.events.contains("lossMoved"), v.now >= h.lostAt + MEMORY,
-    }
     val event =
       if (h.lostSlots == Set()) (if (r.home.isWide) "renewedWide" else "renewedNarrow")
-      else if (isExcused) "lossForgotten" else "lossMissed"
+      else "lossMissed"
     { ...v, history: { ...h, promisedUntil: r.startedAt + TTL, lostSlots: Set() } }.finished("keepAlive").noting(event)
   }
 
@@ -189,14 +181,14 @@ module sessions {
     val isRecorded = has("workerRemembersLoss") and w.lossAt.get(worker) >= r.home.intactAt
     val hasArrivedWithLoss = has("arrivalsAreChecked") and w.now >= r.home.intactAt + TTL and served.exists(s => {
       val slot = w.slots.get(s)
-      slot.hasArrived and slot.stubUntil == 0 and w.now < slot.endedAt + MEMORY
+      slot.hasArrived and slot.hasLoss
     })
     val left = if (has("termNamesItsSlots")) r.left.exclude(served) else Set()
     if (isRecorded or hasArrivedWithLoss) become({ ...lost(kind), lossAt: w.lossAt.set(worker, w.now) })
     else become(served.fold(w.withRequest(kind, { ...r, left: left }), (v, s) => {
       val slot = v.slots.get(s)
       val stubUntil = if (slot.lock.in(Set("granted", "reported"))) v.now + TTL else 0
-      v.withSlot(s, { ...slot, stubUntil: stubUntil, openUntil: v.now + TTL, hasArrived: false })
+      v.withSlot(s, { ...slot, stubUntil: stubUntil, openUntil: v.now + TTL, hasArrived: false, hasLoss: false })
     }))
   }
 
@@ -255,11 +247,7 @@ module sessions {
 
   action takeOverHome: bool = all {
     not(w.home.isServed),
-    become({
-      ...w,
-      home: { ...w.home, isServed: true, until: w.now + TTL },
-      history: { ...w.history, wasHomeRestarted: true },
-    }),
+    become({ ...w, home: { ...w.home, isServed: true, until: w.now + TTL } }),
   }
 
   /// The die makes some steps rare, so that requests finish, and locks live long enough to expire. After a
@@ -295,14 +283,12 @@ module sessions {
   /// No reported lock, and not the session, ends before the time that the last keep-alive promised.
   invariant promiseIsKept = not(saw("expiredEarly") or saw("endedEarly"))
 
-  /// A keep-alive returns 200 only if every reported lock is still held, except as `isExcused` says.
+  /// A keep-alive returns 200 only if every reported lock is still held.
   invariant renewedMeansHeld = not(saw("lossMissed"))
 
   // ---- observations: what the random runs must reach, or they would prove nothing
 
-  /// The exception in docs/reference/guarantees.md: a takeover has restarted a wide session's TTL, the slot of an
-  /// expired lock has left its worker, and no longer remembers the stub.
-  observation lossGoesUnnoticed = saw("lossForgotten")
+  observation movedLossIsReported = w.home.isWide and saw("lossMoved") and saw("lossReported")
   observation lossIsReported = saw("lossReported")
   observation renewedAfterWidening = saw("widened") and saw("renewedWide") and saw("moved")
 

@@ -16,7 +16,7 @@ import { EndReason, RowKind, WithdrawReason } from './table/row-kinds.ts';
 import { mustRememberToken } from './table/rows.ts';
 import { endExpired } from './end-expired.ts';
 import type { Slot } from './slot.ts';
-import { addRow, findToken, makeShared, replaceToken, withdraw } from './transitions.ts';
+import { addRow, findToken, makeShared, recordAllForced, replaceToken, withdraw } from './transitions.ts';
 import { type Decision, listen } from './decision.ts';
 
 export function renew(decision: Decision, found: number, op: Op, out: Outcome): void {
@@ -267,7 +267,9 @@ export function force(decision: Decision, found: number, op: Op, out: Outcome): 
   if (rows.length === 0) return;
   const contendedLock = slot.contendedLockOf(row);
   decision.nextNumber();
-  effects.cleared(slot, rows[0], onlyOne, op);
+  const isRecorded = slot.upgrade?.isFinal === true && rows.some((one) => slot.claims.stub(one) !== 0);
+  effects.cleared(slot, rows[0], onlyOne, op, isRecorded);
+  if (isRecorded) recordAllForced(slot, rows, decision.now);
   for (const holder of rows) applyClaimEnd(decision, holder, EndReason.forced);
   if (contendedLock !== undefined) grantWaiting(decision, contendedLock, 0);
 }

@@ -3,8 +3,9 @@
  * session or batch. queue.ts decides who gets the lock next.
  */
 import { EndReason, RowKind } from './table/row-kinds.ts';
-import { recordLoss } from './table/stubs.ts';
-import { closeStub, endClaim, endBoundRow } from './transitions.ts';
+import type { Slot } from './slot.ts';
+import { boundRows, recordLoss } from './table/stubs.ts';
+import { closeStub, endClaim, endBoundRow, recordExpiry } from './transitions.ts';
 import type { Decision } from './decision.ts';
 import { endFiring } from './firings.ts';
 import { LostEvent } from './machine-observer.ts';
@@ -56,7 +57,10 @@ export function closeWithClaims(decision: Decision, stub: number, reason: EndRea
   const { slot, effects, now } = decision;
   let ended = 0;
   decision.nextNumber();
-  effects.closed(slot, stub, reason);
+  const isRecorded =
+    reason === EndReason.expired && slot.upgrade?.isFinal === true && hasSessionClaims(slot, stub);
+  effects.closed(slot, stub, reason, isRecorded);
+  if (isRecorded) recordExpiry(slot, stub);
   closeStub(slot, stub, reason, now, (row) => {
     const contendedLock = slot.contendedLockOf(row);
     if (slot.claims.kind(row) === RowKind.waiter) {
@@ -68,6 +72,13 @@ export function closeWithClaims(decision: Decision, stub: number, reason: EndRea
     if (contendedLock !== undefined && contendedLock.waiters.size > 0) slot.extras.backlog.add(contendedLock);
   });
   return ended;
+}
+
+function hasSessionClaims({ claims, arena }: Slot, stub: number): boolean {
+  return (
+    claims.kind(stub) === RowKind.stub &&
+    boundRows(arena, stub).some((row) => claims.kind(row) === RowKind.claim)
+  );
 }
 
 function endWaiter(decision: Decision, row: number): void {

@@ -29,6 +29,7 @@ import { resetFiring, skipFiring } from './job-ops.ts';
 import { Outcome } from './outcome.ts';
 import { detachWaiter, finishDelay, expireWaiter, grantWaiting } from './queue.ts';
 import { EndReason, RowKind } from './table/row-kinds.ts';
+import { sessionFingerprint } from './session-state/session-losses.ts';
 import { decideSession } from './sessions.ts';
 import type { Slot } from './slot.ts';
 import { Decision } from './decision.ts';
@@ -154,6 +155,15 @@ export function grantBacklog(
     if (slot.extras.backlog.has(contendedLock)) return true;
   }
   return false;
+}
+
+/** Forgets that claims have expired with the stub whose key the op has. `effects` must have space for EFFECT_BYTES_MAX. */
+export function forgetExpiry(slot: Slot, { bytes, keyAt, keyLength }: Op, effects: EffectWriter): void {
+  const fingerprint = sessionFingerprint(bytes, keyAt, keyLength);
+  slot.raiseToFloor(effects);
+  slot.counter++;
+  effects.forgotten(slot, fingerprint);
+  slot.losses?.forgetExpired(fingerprint);
 }
 
 /**

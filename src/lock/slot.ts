@@ -15,6 +15,7 @@ import type { ContendedLock } from './table/contended-lock.ts';
 import { EndedTokens } from './table/ended-tokens.ts';
 import { JobTable } from './table/job-table.ts';
 import { latin1 } from './latin1.ts';
+import type { SessionLosses } from './session-state/session-losses.ts';
 import type { SessionSlots } from './session-state/session-slots.ts';
 import { RowFlag } from './table/row-kinds.ts';
 import { SummaryField, SummaryFlag } from './table/slot-summary.ts';
@@ -104,6 +105,10 @@ export class Slot extends ClaimTable {
   hasOldTimes = false;
   /** The numbers that the counter has jumped over since `servedFrom`. */
   skipped = 0;
+  /** Set while a worker serves the slot. Effects that the previous release can't read need a final upgrade. */
+  upgrade: { readonly isFinal: boolean } | undefined = undefined;
+  /** Most slots have none. */
+  losses: SessionLosses | undefined = undefined;
   private floor: TokenFloor | undefined;
   /** The records of firings. Undefined until `jobTable` is called. */
   jobs: JobTable | undefined = undefined;

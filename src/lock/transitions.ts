@@ -7,6 +7,7 @@ import { BATCH_KEY, Mode, SESSION_KEY, STUB_KEY } from '../platform/op.ts';
 import { ClaimSource } from './table/row-fields.ts';
 import { ContendedLock } from './table/contended-lock.ts';
 import { addStub, bindRow, boundCount, boundRows, removeStub, unbindRow } from './table/stubs.ts';
+import { sessionFingerprint, SessionLosses } from './session-state/session-losses.ts';
 import { type SessionSlot, SessionSlots } from './session-state/session-slots.ts';
 import { EndReason, MODE_UNIT, RowFlag, RowKind } from './table/row-kinds.ts';
 import type { Slot } from './slot.ts';
@@ -276,8 +277,27 @@ export function setSessionSlot(slot: Slot, session: number, of: number, state: S
   slot.extras.sessionSlots.get(session)!.set(of, state);
 }
 
+/** Call before a session's stub expires with claims. */
+export function recordExpiry(slot: Slot, stub: number): void {
+  const fingerprint = sessionFingerprint(slot.bytes, slot.keyAt(stub), slot.keyLength(stub));
+  (slot.losses ??= new SessionLosses()).addExpired(fingerprint);
+}
+
+/** Call before a claim of this stub is forced out. */
+export function recordForced(slot: Slot, stub: number, fencingToken: number, now: number): void {
+  (slot.losses ??= new SessionLosses()).addForced(stub, fencingToken, slot.ttlMs(stub), now);
+  slot.arena.deadlineOf(stub - slot.arena.base)?.forcedIn.add(slot.number);
+}
+
+/** Calls `recordForced` for those of the claims that belong to a session. */
+export function recordAllForced(slot: Slot, rows: readonly number[], now: number): void {
+  for (const row of rows)
+    if (slot.stub(row) !== 0) recordForced(slot, slot.stub(row), slot.fencingToken(row), now);
+}
+
 export function dropStub(slot: Slot, stub: number): void {
   const { claims } = slot;
+  slot.losses?.forced.delete(stub);
   if (claims.kind(stub) === RowKind.session) slot.extras.sessionSlots.delete(stub);
   else removeStub(slot.arena, slot.tableIndex, stub);
   claims.remove(stub);

@@ -210,6 +210,8 @@ export const KindFlag = {
    * stubs on its own.
    */
   opensPlace: flagOf(16, Kind.stubRenew),
+  /** The response lists the session's claims that were forced out (protocol/binary/trailers.ts). */
+  wantsForced: flagOf(8, Kind.stubRenew),
 } as const;
 
 const VERIFY_OR_FORCE = setOf(Kind.verify, Kind.force);

@@ -16,7 +16,7 @@ const SPECS = [
   },
   {
     name: 'sessions',
-    mustReach: ['lossGoesUnnoticed', 'lossIsReported', 'renewedAfterWidening'],
+    mustReach: ['movedLossIsReported', 'lossIsReported', 'renewedAfterWidening'],
     samples: 300,
     brokenSamples: 1_000,
   },

@@ -2,6 +2,7 @@
 import { codeOfWire } from '../../src/platform/errors.ts';
 import { MODE_NAMES, type Op } from '../../src/platform/op.ts';
 import { type OpResponse, readClaimEntry, Section } from '../../src/protocol/binary/response.ts';
+import { readForced } from '../../src/protocol/binary/trailers.ts';
 import type { ByteSource } from '../../src/protocol/bytes.ts';
 import { hashBytes } from '../../src/storage/slots/hash.ts';
 import { opOf, type OpWords } from '../lock/op-words.ts';
@@ -39,6 +40,8 @@ export interface ParsedResponse {
   readonly session: string;
   readonly detail: string;
   readonly places: readonly ParsedHolder[];
+  /** From the renewal of stubs. */
+  readonly forced: readonly number[] | undefined;
   readonly at: number;
 }
 
@@ -93,5 +96,5 @@ export function parseResponse(
     const owner = text(response.ownerBytes, response.ownerAt, response.ownerLength);
     places.push({ owner, fencingToken: response.fencingToken, expiresInMs: response.expiresInMs });
   }
-  return { ...said, places, at };
+  return { ...said, places, forced: readForced(source, response), at };
 }

@@ -9,6 +9,8 @@
  *   stub       := number:varint stub                     a session, or the stub of one or of a batch
  *   left       := leftMs:varint                          the previous record's time left; handover only
  *   joined     := slot:varint                            a slot of the previous session
+ *   forced     := fencingToken:varint                    a claim of the previous stub; 0 = many
+ *   expired    := fingerprint:varint                     a session that has lost claims; oldest first
  *   ended, keyed := ageMs:varint low:u32 high:u32        each oldest first
  *   clock, job, firing                                   job-records.ts; a job's firings follow it, oldest first
  *   sum        := claims:varint ended:varint             last record of the last chunk
@@ -37,6 +39,8 @@ export const RecordKind = {
   delay: 7,
   joined: 8,
   keyed: 9,
+  forced: 10,
+  expired: 11,
   clock: 12,
   job: 13,
   firing: 14,
@@ -60,6 +64,10 @@ export interface CheckpointVisitor {
   stub(stub: ClaimRecord): void;
   /** A slot of the last session. */
   joined(slot: number, state: SessionSlot): void;
+  /** A claim of the last stub was forced out. */
+  forced(fencingToken: number): void;
+  /** A session's stub has expired with claims. */
+  expired(fingerprint: number): void;
   /** The claims, waiters and delay of a lock come in this order, each sorted by number. */
   claim(claim: ClaimRecord): void;
   waiter(waiter: ClaimRecord): void;
@@ -166,6 +174,12 @@ function readRecord(reader: ByteReader, totals: Totals, visitor: CheckpointVisit
         reader.varint('slot', 0, SLOT_MAX),
         flags === 0 ? SessionSlot.pending : SessionSlot.active,
       );
+    case RecordKind.forced:
+      rejectFlags(reader, flags, headAt);
+      return visitor.forced(reader.varint('fencingToken', 0, totals.counter));
+    case RecordKind.expired:
+      rejectFlags(reader, flags, headAt);
+      return visitor.expired(reader.varint('fingerprint', 0, Number.MAX_SAFE_INTEGER));
     case RecordKind.left:
       rejectFlags(reader, flags, headAt);
       if (!HAVE_TIMES.includes(before))

@@ -21,6 +21,7 @@ import { ByteWriter, JournalError } from './codec.ts';
 import type { EndedTokens } from '../table/ended-tokens.ts';
 import { writeFiring, writeJob } from './job-records.ts';
 import type { FiringRecord, JobRecord, JobTable } from '../table/job-table.ts';
+import { SessionLosses } from '../session-state/session-losses.ts';
 import { SessionSlot } from '../session-state/session-slots.ts';
 import {
   CLAIM_BYTES_MAX,
@@ -34,7 +35,7 @@ import {
 import { loadRow, loadStub } from './replay.ts';
 import { RowKind } from '../table/row-kinds.ts';
 import type { Slot } from '../slot.ts';
-import { addDelay, setSessionSlot } from '../transitions.ts';
+import { addDelay, recordForced, setSessionSlot } from '../transitions.ts';
 
 const CHUNK_HEAD_BYTES_MAX = 2 + 3 + 8 + 4;
 /** A claim and the time that it has left. */
@@ -120,6 +121,7 @@ export function encodeCheckpoint(
   for (const row of slot.stubs()) putStub(chunks, slot, row, handOverAt);
   for (const row of slot.claims.rows()) claims += putLock(chunks, slot, row, handOverAt);
   if (slot.jobs !== undefined) putJobs(chunks, slot.jobs, handOverAt);
+  putNumbers(chunks, RecordKind.expired, slot.losses?.expired);
   putEnded(chunks, RecordKind.ended, slot.ended, slot.tableIndex);
   if (extras !== undefined) putEnded(chunks, RecordKind.keyed, extras.endedKeyed, 0);
   const writer = chunks.record();
@@ -145,12 +147,21 @@ function putStub(chunks: ChunkWriter, slot: Slot, row: number, handOverAt?: numb
   writer.varint(slot.claims.fencingToken(row));
   writeStub(writer, slot, row);
   putLeft(writer, slot, row, handOverAt);
+  putNumbers(chunks, RecordKind.forced, slot.losses?.forced.get(row)?.fencingTokens);
   if (slot.claims.kind(row) !== RowKind.session) return;
   slot.extras.sessionSlots.get(row)!.each((of, state) => {
     const joined = chunks.record();
     joined.u8(RecordKind.joined | (state === SessionSlot.active ? JOINED_ACTIVE : 0));
     joined.varint(of);
   });
+}
+
+function putNumbers(chunks: ChunkWriter, kind: number, numbers: readonly number[] = []): void {
+  for (const number of numbers) {
+    const writer = chunks.record();
+    writer.u8(kind);
+    writer.varint(number);
+  }
 }
 
 /** Writes all rows of the lock that `row` finds. Returns how many of them are claims. */
@@ -260,6 +271,16 @@ class Loader implements CheckpointVisitor {
     if (this.slot.claims.kind(this.row) !== RowKind.session)
       throw new JournalError('a joined record does not follow a session', 0);
     setSessionSlot(this.slot, this.row, of, state);
+  }
+
+  forced(fencingToken: number): void {
+    if (this.slot.claims.kind(this.row) !== RowKind.stub)
+      throw new JournalError('a forced record does not follow a stub', 0);
+    recordForced(this.slot, this.row, fencingToken, this.now);
+  }
+
+  expired(fingerprint: number): void {
+    (this.slot.losses ??= new SessionLosses()).addExpired(fingerprint);
   }
 
   claim(claim: ClaimRecord): void {

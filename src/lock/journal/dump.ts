@@ -67,6 +67,7 @@ export type EffectDescription = { readonly slot: number; readonly number: number
   | ({ readonly effect: 'granted'; readonly fencingToken: number } & ClaimDescription)
   | ({ readonly effect: 'queued' } & ClaimDescription)
   | { readonly effect: 'raised'; readonly to: number }
+  | { readonly effect: 'forgotten'; readonly sessionFingerprint: number }
   | ({ readonly effect: 'opened' } & StubDescription)
   | ({ readonly effect: 'jobs' } & JobsDescription)
   | ({ readonly fencingToken: number; readonly hash: string } & (
@@ -91,6 +92,8 @@ export type CheckpointDescription =
   | ({ readonly record: 'stub'; readonly number: number } & StubDescription)
   | { readonly record: 'joined'; readonly sessionSlot: number; readonly state: string }
   | ({ readonly record: 'clock' | 'job' | 'firing' } & JobsDescription)
+  | { readonly record: 'forced'; readonly fencingToken: number }
+  | { readonly record: 'expired'; readonly sessionFingerprint: number }
   | { readonly record: 'left'; readonly leftMs: number }
   | { readonly record: 'ended' | 'keyed'; readonly tokenFingerprint: string; readonly ageMs: number };
 
@@ -110,6 +113,8 @@ export function describeCheckpoint(chunks: readonly Uint8Array[]): CheckpointDes
     state: (slot, counter) => records.push({ record: 'state', slot, counter }),
     stub: (stub) => records.push({ record: 'stub', number: stub.fencingToken, ...describeStub(stub) }),
     joined: (sessionSlot, state) => records.push({ record: 'joined', sessionSlot, state: stateName(state) }),
+    forced: (fencingToken) => records.push({ record: 'forced', fencingToken }),
+    expired: (sessionFingerprint) => records.push({ record: 'expired', sessionFingerprint }),
     claim: (claim) => numbered('claim', claim),
     waiter: (claim) =>
       records.push({ record: 'waiter', number: claim.fencingToken, ...describeClaim(claim) }),
@@ -131,6 +136,8 @@ function describeEffect(effect: Effect): EffectDescription {
     return { ...where, effect: 'granted', fencingToken, ...describeClaim(effect) };
   if (kind === EffectKind.queued) return { ...where, effect: 'queued', ...describeClaim(effect) };
   if (kind === EffectKind.opened) return { ...where, effect: 'opened', ...describeStub(effect) };
+  if (kind === EffectKind.raised && effect.forgotten >= 0)
+    return { ...where, effect: 'forgotten', sessionFingerprint: effect.forgotten };
   if (kind === EffectKind.raised) return { ...where, effect: 'raised', to: effect.counter };
   if (kind === EffectKind.jobs) return { ...where, effect: 'jobs', ...describeJobChange(effect.jobChange) };
   const meant = { fencingToken, hash: hex(effect.hash) };

@@ -19,6 +19,7 @@
  *   adopted   := meant ttlMs:varint tokenLength:u8 token    a claim gets another token
  *   raised    := to:varint                                  the next effect has the number to + 1
  *   jobs      := change                                     the records of firings: job-records.ts
+ *   forgotten := fingerprint:varint                         kind `raised` with a flag: a session's expiry
  *   meant     := hash:u32 back:varint
  *
  * An effect states the result of a decision, not the request. So a replay needs none of
@@ -84,6 +85,11 @@ export const ClearedFlag = {
   reason: 0x20,
   principal: 0x40,
 } as const;
+
+/** Flag of `cleared` and `closed`: the slot records the loss for the keep-alives of sessions. */
+const RECORDED = 0x80;
+/** Flag of the kind `raised`, which makes it the effect `forgotten`. */
+const FORGOTTEN = 0x10;
 
 /** Flag of `joined`: the slot has locks of the session. */
 const JOINED_ACTIVE = 0x10;
@@ -259,10 +265,11 @@ export class EffectWriter extends ByteWriter {
   }
 
   /** `op` says who cleared the lock and why. */
-  cleared(slot: Slot, row: number, onlyThis: boolean, op: Op): void {
+  cleared(slot: Slot, row: number, onlyThis: boolean, op: Op, isRecorded = false): void {
     this.trail?.cleared(slot, row, onlyThis, op);
     const flags =
       (onlyThis ? ClearedFlag.one : 0) |
+      (isRecorded ? RECORDED : 0) |
       (op.metadataLength > 0 ? ClearedFlag.reason : 0) |
       (op.principalLength > 0 ? ClearedFlag.principal : 0);
     this.meant(EffectKind.cleared | flags, slot, row, 3 + LIMITS.reasonBytesMax + LIMITS.principalBytesMax);
@@ -278,9 +285,16 @@ export class EffectWriter extends ByteWriter {
     writeStub(this, slot, row);
   }
 
-  closed(slot: Slot, row: number, reason: EndReason): void {
+  closed(slot: Slot, row: number, reason: EndReason, isRecorded = false): void {
     this.trail?.closed(slot, row, reason);
-    this.meant(EffectKind.closed | (reason << 4), slot, row);
+    this.meant(EffectKind.closed | (reason << 4) | (isRecorded ? RECORDED : 0), slot, row);
+  }
+
+  /** The slot forgets that a session with this fingerprint has lost claims. */
+  forgotten(slot: Slot, fingerprint: number): void {
+    this.trail?.none(slot);
+    this.begin(EffectKind.raised | FORGOTTEN, slot, slot.counter, RAISED_BYTES_MAX);
+    this.varint(fingerprint);
   }
 
   confirmed(slot: Slot, row: number): void {
@@ -353,6 +367,10 @@ export class Effect extends ClaimRecord {
   reason = 0;
   /** For `cleared`: ClearedFlag. The text of the reason is in `metadata`. */
   cleared = 0;
+  /** For `cleared` and `closed`: see `SessionLosses`. */
+  isRecorded = false;
+  /** For the kind `raised`: the fingerprint if the effect is `forgotten`, else −1. */
+  forgotten = -1;
   /** For `joined`. */
   joinedSlot = 0;
   joinedState: SessionSlot = 0;
@@ -401,9 +419,7 @@ function readEffect(): void {
   effect.reason = 0;
   switch (effect.kind) {
     case EffectKind.raised:
-      rejectFlags(flags, headAt);
-      effect.counter = reader.varint('to', effect.number + 1, LIMITS.tokenFloorMax);
-      return;
+      return readRaised(flags, headAt);
     case EffectKind.granted:
     case EffectKind.queued:
       effect.fencingToken = effect.number;
@@ -421,7 +437,8 @@ function readEffect(): void {
     case EffectKind.withdrawn:
       return readReason(flags, WithdrawReason.lost, headAt);
     case EffectKind.closed:
-      return readReason(flags, EndReason.expired, headAt);
+      effect.isRecorded = (flags & RECORDED) !== 0;
+      return readReason(flags & ~RECORDED, EndReason.expired, headAt);
     case EffectKind.promoted:
     case EffectKind.confirmed:
     case EffectKind.downgraded:
@@ -435,7 +452,8 @@ function readEffect(): void {
       effect.tokenAt = reader.skip(effect.tokenLength);
       return;
     case EffectKind.cleared:
-      return readCleared(flags, headAt);
+      effect.isRecorded = (flags & RECORDED) !== 0;
+      return readCleared(flags & ~RECORDED, headAt);
     case EffectKind.opened:
       effect.fencingToken = effect.number;
       return readStub(reader, flags, effect);
@@ -451,6 +469,12 @@ function readEffect(): void {
     default:
       reader.fail(`unknown effect kind ${effect.kind}`, headAt);
   }
+}
+
+function readRaised(flags: number, headAt: number): void {
+  rejectFlags(flags & ~FORGOTTEN, headAt);
+  effect.forgotten = flags === 0 ? -1 : reader.varint('fingerprint', 0, Number.MAX_SAFE_INTEGER);
+  if (flags === 0) effect.counter = reader.varint('to', effect.number + 1, LIMITS.tokenFloorMax);
 }
 
 function readReason(flags: number, max: number, headAt: number): void {

@@ -25,6 +25,8 @@ import {
   openStub,
   permitsOf,
   promote,
+  recordAllForced,
+  recordExpiry,
   replaceToken,
   setSessionSlot,
   type StubKind,
@@ -117,6 +119,7 @@ function startTime({ claims }: Slot, row: number, now: number): void {
 function applyEffect(slot: Slot, effect: Effect, now: number): string {
   switch (effect.kind) {
     case EffectKind.raised:
+      slot.losses?.forgetExpired(effect.forgotten);
       return '';
     case EffectKind.granted:
       return contradictionOf(loadRow(slot, effect, RowKind.claim));
@@ -171,12 +174,15 @@ function applyToRow(slot: Slot, row: number, effect: Effect, now: number): boole
       if (kind !== RowKind.waiter) return false;
       withdraw(slot, row, effect.reason === WithdrawReason.released, now);
       return true;
-    case EffectKind.cleared:
+    case EffectKind.cleared: {
       if (kind !== RowKind.claim) return false;
-      for (const holder of effect.cleared & ClearedFlag.one ? [row] : [...holdersOf(slot, row)])
-        endClaim(slot, holder, EndReason.forced, now);
+      const holders = effect.cleared & ClearedFlag.one ? [row] : [...holdersOf(slot, row)];
+      if (effect.isRecorded) recordAllForced(slot, holders, now);
+      for (const holder of holders) endClaim(slot, holder, EndReason.forced, now);
       return true;
+    }
     case EffectKind.closed:
+      if (effect.isRecorded) recordExpiry(slot, row);
       if (kind === RowKind.stub) slot.replaysStubEnd(row, effect.reason === EndReason.released);
       if (isStub)
         closeStub(slot, row, effect.reason as EndReason, now, (onStub) => endBoundRow(slot, onStub, now));

@@ -70,7 +70,8 @@ export class UndoLog {
 
 function undoStep(slot: Slot, step: Step, { oldRows }: SlotLog): boolean {
   const { kind, number, hash, fencingToken, reason } = step;
-  if (kind === EffectKind.raised) return true;
+  // `forgotten` has the same kind, but doesn't move the counter.
+  if (kind === EffectKind.raised) return step.counter > number;
   // That running time has passed anyway, and each later effect on the records sets the clock again.
   if (kind === EffectKind.jobs) return step.jobChange.kind === 'clock';
   const row = slot.findFenced(hash | 0, kind === EffectKind.promoted ? number : fencingToken);

@@ -37,6 +37,8 @@ export class SessionDeadline implements StubName {
   locks = 0;
   /** The slots in which a linked stub has become empty since the last renewal. */
   readonly emptied = new Set<number>();
+  /** The slots in which a linked stub may have forced claims to report. */
+  readonly forcedIn = new Set<number>();
   /** All stubs are linked in the slots that the worker had announced up to this number. */
   linkedUpTo = 0;
   /** The first slot of the place in which any acquire may create a stub; -1 = none. */
@@ -139,7 +141,7 @@ function hashOf({ view, at, keyLength }: StubName): number {
   return tableHash(view, at, keyLength) >> 2;
 }
 
-function textOf({ view, at, keyLength, principalLength }: StubName): string {
-  const bytes = Buffer.from(view.buffer, view.byteOffset + at, keyLength + principalLength);
-  return `${keyLength} ${bytes.toString('latin1')}`;
+/** Leaves out the principal, which the stubs of one session may have or lack. */
+function textOf({ view, at, keyLength }: StubName): string {
+  return Buffer.from(view.buffer, view.byteOffset + at, keyLength).toString('latin1');
 }

@@ -15,6 +15,7 @@ import {
   WAITERS_JSON_FROM,
 } from '../binary/response.ts';
 import { readAge } from '../binary/aged-response.ts';
+import { readForced } from '../binary/trailers.ts';
 import type { ByteSource } from '../bytes.ts';
 import { claim, holder, session, stateHolder, verified } from '../claim-fields.ts';
 import { claimWriter } from './claim-writer.ts';
@@ -97,8 +98,11 @@ export function renderOutcome(source: ByteSource, response: OpResponse, request:
       return `"name":${request.quotedName},${decodeText(response.detailBytes, response.detailAt, response.detailLength)}`;
     case Kind.force:
       return `"released":${response.queueLength}`;
+    case Kind.sessionRenew: {
+      const forced = readForced(source, response);
+      return renderSession(response, request) + (forced === undefined ? '' : `,"forced":[${forced.join()}]`);
+    }
     case Kind.sessionOpen:
-    case Kind.sessionRenew:
     case Kind.sessionGet:
       return renderSession(response, request);
     default:

@@ -22,7 +22,7 @@ export const COMPONENTS = {
   TopHistory: schemas.topHistory,
   Verdict: schemas.verdict,
   Released: schemas.released,
-  Session: session,
+  Session: session.extend({ forced: schemas.forced }),
   BatchResults: schemas.batchResults,
   PlanBody: schemas.planBody,
   ShardsBody: schemas.shardsBody,

@@ -10,6 +10,7 @@ import { CODES, type ErrorCode } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { ACQUIRE_OPTIONS, type AcquireOption } from '../acquire-options.ts';
 import { TOP_ORDERS } from '../binary/top.ts';
+import { FORCED_MAX } from '../binary/trailers.ts';
 import {
   CLAIM_FIELDS,
   durationMs,
@@ -151,6 +152,14 @@ export const batchBody = z
 export const released = z.object({
   released: z.int().min(0).describe('How many claims were ended'),
 });
+
+export const forced = z
+  .array(z.int().min(0).meta({ format: 'int64' }))
+  .max(FORCED_MAX)
+  .optional()
+  .describe(
+    'Only from a keep-alive: verify the locks with these fencing tokens, which may have been forced out. 0 means all locks',
+  );
 
 export const lockState = z.object({
   name,

@@ -13,7 +13,6 @@ import { CODES } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { type MaybeReason, NO_REASON, Reason } from '../../platform/metrics/general-path.ts';
 import { Kind, KindFlag, type Op, OpFlag } from '../../platform/op.ts';
-import { writeResponse } from '../../protocol/binary/response.ts';
 import { writableFormats } from '../../storage/slots/formats.ts';
 import { type BatchBytes, sizeAt, slotAt } from '../channel/op-record.ts';
 import type { WorkerWith } from '../shard/dependencies.ts';
@@ -244,9 +243,8 @@ export class OpIntake {
       observer: attached.notifications,
       slotChanged: roundTrips.slotChanged,
     };
-    const response = this.host.slots.sessions.decide(op, deciding, now);
     const { round } = attached.notifications;
-    round.add(op, 0, ResponseFlag.hasEffect, writeResponse(round.responses, response));
+    round.add(op, 0, ResponseFlag.hasEffect, this.host.slots.sessions.decide(op, deciding, now));
     return true;
   }
 

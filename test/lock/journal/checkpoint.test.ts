@@ -179,7 +179,7 @@ describe('a damaged checkpoint', () => {
       [/has no sum record/, (bytes) => bytes.subarray(0, -3)],
       [/follows the sum record/, (bytes) => Uint8Array.from([...bytes, 3, 0, 0])],
       [/kind 0/, (bytes) => Uint8Array.from([...bytes.subarray(0, -3), 0])],
-      [/kind 10/, (bytes) => Uint8Array.from([...bytes.subarray(0, -3), 10, 0])],
+      [/does not follow a stub/, (bytes) => Uint8Array.from([...bytes.subarray(0, -3), 10, 0])],
       [/later version/, (bytes) => Uint8Array.from([...bytes.subarray(0, -3), 0x82])],
       [/fencingToken/, (bytes) => Uint8Array.from([...bytes.subarray(0, -3), 1, 0xff, 0x7f])],
     ];
@@ -236,6 +236,8 @@ describe('a damaged checkpoint', () => {
             firing() {},
             stub() {},
             joined() {},
+            forced() {},
+            expired() {},
             claim() {},
             waiter() {},
             delay() {},

@@ -52,6 +52,7 @@ export type JournalEffect = Numbered &
     | { readonly kind: 'confirmed' }
     | { readonly kind: 'downgraded' }
     | { readonly kind: 'raised'; readonly to: number }
+    | { readonly kind: 'forgotten'; readonly fingerprint: number }
     | { readonly kind: 'adopted'; readonly ttlMs: number; readonly token: string }
     | {
         readonly kind: 'cleared';
@@ -70,6 +71,7 @@ export type CheckpointRecord =
   | { readonly kind: 'clock'; readonly clockMs: number }
   | { readonly kind: 'job'; readonly name: string }
   | (JournalFiring & { readonly kind: 'firing' })
+  | { readonly kind: 'forced' | 'expired'; readonly value: number }
   | { readonly kind: 'left'; readonly leftMs: number }
   | { readonly kind: 'joined'; readonly to: number; readonly active: boolean }
   | { readonly kind: 'ended' | 'keyed'; readonly ageMs: number; readonly fingerprint: string };
@@ -98,7 +100,20 @@ const KINDS = [
   'adopted',
   'raised',
 ] as const;
-const RECORDS = ['', 'claim', 'ended', 'sum', 'left', 'waiter', 'stub', 'delay', 'joined', 'keyed'] as const;
+const RECORDS = [
+  '',
+  'claim',
+  'ended',
+  'sum',
+  'left',
+  'waiter',
+  'stub',
+  'delay',
+  'joined',
+  'keyed',
+  'forced',
+  'expired',
+] as const;
 const JOBS_EFFECT = 15;
 const JOB_RECORDS = { clock: 12, job: 13, firing: 14 };
 const FLAG = [0x10, 0x20, 0x40, 0x80] as const;
@@ -161,6 +176,8 @@ class Reader {
       case 'opened':
         return { kind, slot, number, of: number, ...this.stub(head) };
       case 'raised':
+        if (head & FLAG[0])
+          return { kind: 'forgotten', slot, number, of: number, hash: 0, fingerprint: this.varint() };
         return { kind, slot, number, of: number, hash: 0, to: this.varint() };
       case '':
       case undefined:
@@ -176,7 +193,7 @@ class Reader {
       case 'ended':
       case 'withdrawn':
       case 'closed':
-        return { kind, ...meant, reason: head >>> 4 };
+        return { kind, ...meant, reason: (head >>> 4) & 7 };
       case 'cleared': {
         const reasonLength = head & FLAG[1] ? this.varint() : 0;
         const principalLength = head & FLAG[2] ? this.varint() : 0;
@@ -208,6 +225,7 @@ class Reader {
     if (kind === 'stub') return { kind, number: this.varint(), ...this.stub(head) };
     if (kind === 'joined') return { kind, to: this.varint(), active: (head & FLAG[0]) !== 0 };
     if (!kind || head > 0x0f) throw new Error(`a record with the head ${head}`);
+    if (kind === 'forced' || kind === 'expired') return { kind, value: this.varint() };
     if (kind === 'left') {
       if (!['claim', 'stub', 'delay'].includes(earlier.at(-1)?.kind ?? ''))
         throw new Error('a time of nothing');

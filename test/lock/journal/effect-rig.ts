@@ -80,7 +80,7 @@ export const claim = fc.record({
   keyed: fc.boolean(),
   onStub: fc.boolean(),
   inBatch: fc.boolean(),
-  kind: fc.constantFrom(...Object.values(EffectKind)),
+  kind: fc.constantFrom(...Object.values(EffectKind).filter((kind) => kind !== EffectKind.jobs)),
   reason: fc.integer({ min: 1, max: 4 }),
   joined: fc.nat(0xffff),
   active: fc.constantFrom(SessionSlot.pending, SessionSlot.active),

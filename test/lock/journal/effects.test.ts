@@ -121,7 +121,6 @@ describe('a malformed entry', () => {
     ['a withdrawal without a reason', [ENTRY_VERSION, 0x06, ...ended.slice(2)], 1],
     ['a withdrawal for reason 5', [ENTRY_VERSION, 0x56, ...ended.slice(2)], 1],
     ['a stub that was forced', [ENTRY_VERSION, 0x39, ...ended.slice(2)], 1],
-    ['a forced release with a flag of a later version', [ENTRY_VERSION, 0x87, ...ended.slice(2)], 1],
     ['a session with a flag of a later version', [ENTRY_VERSION, 0x18, 18, 5, 1, 2, 3, 4], 4],
     ['a session whose key is that of a lock', [ENTRY_VERSION, 0x08, 18, 5, 1, 2, 3, 4, 9, 1, 65], 10],
     ['a slot of a session with flags', [ENTRY_VERSION, 0x2b, ...ended.slice(2)], 1],

@@ -151,6 +151,7 @@ export class JournalState {
         this.stubs.push(this.openStubs.get(key)!);
         return;
       case 'raised':
+      case 'forgotten':
         return;
       case 'closed':
         return this.closed(effect, by);

@@ -3,7 +3,16 @@ import { expect, it } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { SlotSet } from '../../../src/platform/slot-set.ts';
 import { alone, claim, entries } from '../attached-clients-rig.ts';
-import { allSlots, REQUEST_TIMEOUT_MS, type RigWorker, setLimits, SOON_MS, WorkerRig } from '../rig.ts';
+import {
+  allSlots,
+  plannedWorker,
+  REQUEST_TIMEOUT_MS,
+  type RigWorker,
+  setLimits,
+  SOON_MS,
+  withoutTokenFloor,
+  WorkerRig,
+} from '../rig.ts';
 import type { WorkerOp } from '../words.ts';
 
 const ID = 'uuid:session';
@@ -54,18 +63,26 @@ it('covers exactly the slots of its term, and renews their locks without a commi
   rig.checkRun();
 });
 
-it('remembers that locks have expired, but not for a later session with the same id', async () => {
-  const { rig, a } = await alone();
-  await renew(a);
-  await a.ask(bound(3));
-  await rig.run(TTL_MS + 4 * REQUEST_TIMEOUT_MS);
-  expect(await renew(a)).toBe('lost');
-  expect(await renew(a, 100)).not.toBe('lost');
-  expect(await renew(a)).not.toBe('lost');
-  rig.checkRun();
-});
+/** Until the upgrade is final, slots store no losses. */
+const UPGRADES = ['final', 'not final'];
 
-it("reports locks that have expired under the slot's previous owner", async () => {
+it.each(UPGRADES)(
+  'remembers that locks have expired, but not for a later session with the same id (%s)',
+  async (upgrade) => {
+    if (upgrade !== 'final') withoutTokenFloor();
+    const { rig, a } = await alone();
+    await renew(a);
+    await a.ask(bound(3));
+    await rig.run(TTL_MS + 4 * REQUEST_TIMEOUT_MS);
+    expect(await renew(a)).toBe('lost');
+    expect(await renew(a, 100)).not.toBe('lost');
+    expect(await renew(a)).not.toBe('lost');
+    rig.checkRun();
+  },
+);
+
+it.each(UPGRADES)("reports locks that have expired under the slot's previous owner (%s)", async (upgrade) => {
+  if (upgrade !== 'final') withoutTokenFloor();
   const { rig, workers } = await WorkerRig.resolved('a', 'b');
   const [a, b] = workers;
   const [slot] = a.served;
@@ -101,6 +118,8 @@ it.each([
     if (isEnded) await a.ask(stubOp('stubEnd', a, { flags: ['wholeTerm'] }));
     await rig.run(TTL_MS + 3 * REQUEST_TIMEOUT_MS);
     if (hasNewStub) await a.ask({ ...bound(3), ttlMs: TTL_MS, flags: ['newStub'] });
+    // The later session has become wide.
+    if (hasNewStub) await renew(a, 100);
     a.killWithLease();
     const b = rig.start('b');
     expect(await rig.until(() => b.served.has(3), 20_000)).toBe(true);
@@ -160,3 +179,65 @@ it('renews all stubs of a session whose requests come with and without a princip
   expect([await isHeld(a, 3), await isHeld(a, 4)]).toEqual([true, true]);
   rig.checkRun();
 });
+
+/** Replaces the only worker by one that loads the slots from the journal, or from a handover's checkpoints. */
+async function replace(rig: WorkerRig, worker: RigWorker, by: string): Promise<RigWorker> {
+  const next = rig.start(`after ${worker.name}`);
+  if (by === 'handover') await rig.run(LIMITS.rebalanceDelayMs + 1_000 + SOON_MS);
+  worker.killWithLease();
+  expect(await rig.until(() => next.served.size === allSlots().length, 20_000)).toBe(true);
+  return next;
+}
+
+it.each(['crash', 'handover'])('reports an expiry however long ago it was, after a %s', async (by) => {
+  const { rig, a } = await alone();
+  const slot = plannedSlot(a);
+  await renew(a);
+  await a.ask(bound(slot));
+  await rig.run(TTL_MS + 3 * REQUEST_TIMEOUT_MS);
+  const b = await replace(rig, a, by);
+  await rig.run(3 * REQUEST_TIMEOUT_MS);
+  expect(await renew(b)).toBe('lost');
+  // A later session has the same id, and its home moves.
+  await rig.run(2 * REQUEST_TIMEOUT_MS);
+  expect(await renew(b, 100)).not.toBe('lost');
+  expect(await renew(await replace(rig, b, 'crash'))).not.toBe('lost');
+  rig.check();
+});
+
+it.each([
+  ['crash', ['wholeTerm', 'opensPlace']],
+  ['handover', ['wholeTerm', 'opensPlace']],
+  ['handover', []],
+] as const)('lists a forced claim for a while, also after a %s (%j)', async (by, flags) => {
+  const { rig, a } = await alone();
+  const [slot, ttlMs] = [plannedSlot(a), 60_000];
+  const forcedAt = async (worker: RigWorker) => {
+    const op = stubOp('stubRenew', worker, {
+      slot,
+      ttlMs,
+      fencingToken: 100,
+      flags: [...flags, 'wantsForced'],
+    });
+    return (await worker.ask(op)).forced;
+  };
+  const { fencingToken } = await a.ask({ ...bound(slot), ttlMs, flags: ['newStub'] });
+  expect(await forcedAt(a)).toEqual([]);
+  await a.ask({ kind: 'force', slot, name: `lock ${slot}`, metadata: 'stuck' });
+  // The first response may be lost, and the stub is empty now.
+  for (let i = 0; i < 2; i++) expect(await forcedAt(a)).toEqual([fencingToken]);
+  const b = await replace(rig, a, by);
+  const lists = [];
+  for (let i = 0; i < 4; i++) {
+    lists.push(await forcedAt(b));
+    await rig.run(0.75 * ttlMs);
+  }
+  expect(lists).toEqual([[fencingToken], [fencingToken], [fencingToken], []]);
+  rig.check();
+});
+
+/** A slot that the worker hands over to the one that `replace` starts. */
+function plannedSlot(worker: RigWorker): number {
+  const next = { name: `after ${worker.name}` } as RigWorker;
+  return allSlots().find((slot) => plannedWorker(slot, [worker, next]) === next)!;
+}

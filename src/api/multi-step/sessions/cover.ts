@@ -8,10 +8,10 @@
  */
 import { KindFlag, Op } from '../../../platform/op.ts';
 import { SlotSet } from '../../../platform/slot-set.ts';
-import type { OpResponse } from '../../../protocol/binary/response.ts';
+import { readForced } from '../../../protocol/binary/trailers.ts';
 import { readCoverage } from '../../../protocol/binary/session-slots.ts';
 import { fanOut } from '../fan-out.ts';
-import { type InternalCalls, RetryOn } from '../internal-calls.ts';
+import { type InternalCalls, type Reply, RetryOn } from '../internal-calls.ts';
 import { combine, LOST, NO_STUBS, type Renewal, renewalOfStub, UNREACHABLE } from './renewal.ts';
 
 export interface CoverSettings {
@@ -70,8 +70,8 @@ class Cover {
         op.set(KindFlag.wholeTerm);
         calls.callAt(slot, op, RetryOn.shed, done);
       },
-      responded: (target, { response }) => {
-        this.renewal = combine(this.renewal, this.tickOff(target, response));
+      responded: (target, reply) => {
+        this.renewal = combine(this.renewal, this.tickOff(target, reply));
       },
       finished: () => this.step(),
     });
@@ -91,7 +91,8 @@ class Cover {
   }
 
   /** Removes the slots that the response has settled. Returns what it says about their stubs. */
-  private tickOff({ slot, group }: Target, response: OpResponse): Renewal {
+  private tickOff({ slot, group }: Target, reply: Reply): Renewal {
+    const { response, source } = reply;
     const { slots, receivedAt } = this.settings;
     const coverage = readCoverage(response);
     if (coverage !== undefined) {
@@ -101,9 +102,9 @@ class Cover {
       const locks = this.covered.overlaps(coverage.slots) ? 0 : coverage.locks;
       this.covered.addAll(coverage.slots);
       // A term grants a full TTL.
-      return { result: 'renewed', until: Infinity, locks };
+      return { result: 'renewed', until: Infinity, locks, forced: readForced(source, response) ?? [] };
     }
-    const renewal = renewalOfStub(response, receivedAt);
+    const renewal = renewalOfStub(reply, receivedAt);
     slots.delete(slot);
     slots.subtract(group);
     // Without a coverage, nothing shows that the other slots of the group were renewed.

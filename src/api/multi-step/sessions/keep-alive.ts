@@ -24,7 +24,13 @@ import { renewListed, renewTerms } from './stubs.ts';
 
 /** `until` is the earliest expiry of whatever was reached, on this process's clock. */
 export type KeepAliveResult =
-  | { readonly state: 'renewed'; readonly slots: SlotList; readonly until: number; readonly locks: number }
+  | {
+      readonly state: 'renewed';
+      readonly slots: SlotList;
+      readonly until: number;
+      readonly locks: number;
+      readonly forced: readonly number[];
+    }
   | { readonly state: 'lost'; readonly what: 'home' | 'stubs' }
   | { readonly state: 'unreachable'; readonly slots: SlotList; readonly until: number }
   // Not even the list was read. The reply is valid only during the callback.
@@ -75,7 +81,7 @@ function afterHome(session: SessionContext, reply: Reply): State {
   const until = session.receivedAt + response.waitedMs + slots.ttlMs;
   return {
     state: 'renewingListed',
-    progress: { slots, homeUntil, stubs: { result: 'renewed', until, locks: 0 } },
+    progress: { slots, homeUntil, stubs: { result: 'renewed', until, locks: 0, forced: [] } },
   };
 }
 
@@ -93,7 +99,11 @@ function afterTerms({ slots, homeUntil, stubs: listed }: Progress, terms: Renewa
   const locks = Math.max(listed.locks, terms.locks);
   return {
     state: 'extendingHome',
-    progress: { slots, homeUntil, stubs: { result: 'renewed', until, locks } },
+    progress: {
+      slots,
+      homeUntil,
+      stubs: { result: 'renewed', until, locks, forced: [...listed.forced, ...terms.forced] },
+    },
   };
 }
 
@@ -108,5 +118,5 @@ function resultOf({ slots, homeUntil, stubs }: Progress): KeepAliveResult {
   if (stubs.result === 'lost') return { state: 'lost', what: 'stubs' };
   const until = Math.min(homeUntil, stubs.until);
   if (stubs.result === 'unreachable') return { state: 'unreachable', slots, until };
-  return { state: 'renewed', slots, until, locks: stubs.locks };
+  return { state: 'renewed', slots, until, locks: stubs.locks, forced: stubs.forced };
 }

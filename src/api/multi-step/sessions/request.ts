@@ -4,6 +4,7 @@ import { LIMITS } from '../../../platform/limits.ts';
 import { type Op, OpFlag } from '../../../platform/op.ts';
 import { writeRejection } from '../../../protocol/binary/rejection.ts';
 import { OpResponse, ResponseBytes, Section, writeResponse } from '../../../protocol/binary/response.ts';
+import { addForced } from '../../../protocol/binary/trailers.ts';
 import { copyOf } from '../../../protocol/bytes.ts';
 import type { OpenRequest, Responder } from '../../connections/open-request.ts';
 import { writeTimes } from '../claim-times.ts';
@@ -48,8 +49,9 @@ export class SessionRequest implements OpenRequest, SessionContext {
   }
 
   /** Responds that the session lasts until `until`, unless that time has passed. */
-  promise(result: OpResponse, until: number): void {
+  promise(result: OpResponse, until: number, forced?: readonly number[]): void {
     this.writePublic(result);
+    if (forced !== undefined) addForced(out, 0, [...new Set(forced)]);
     if (writeTimes(out, 0, until, this.receivedAt, this.calls.clock.now())) this.send();
     else this.reject('outcome_unknown');
   }
@@ -61,9 +63,10 @@ export class SessionRequest implements OpenRequest, SessionContext {
     this.send();
   }
 
-  renewed(ttlMs: number, until: number): void {
+  /** @param forced undefined if the slots don't record forced claims yet */
+  renewed(ttlMs: number, until: number, forced: readonly number[] | undefined): void {
     beginResponse(200, 0, Section.claim, ttlMs);
-    this.promise(response, until);
+    this.promise(response, until, forced);
   }
 
   /** Responds with shard_unavailable, and the time for which the session is still certain to last. */

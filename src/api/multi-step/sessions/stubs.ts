@@ -37,8 +37,9 @@ export function renewListed(
       fillRenewal(op, session, slots);
       calls.callAt(slot, op, RetryOn.shed, responded);
     },
-    responded: ({ slot, state }, { response }) => {
-      renewal = combine(renewal, renewalOfStub(response, receivedAt));
+    responded: ({ slot, state }, reply) => {
+      const { response } = reply;
+      renewal = combine(renewal, renewalOfStub(reply, receivedAt));
       if (state !== SlotState.active) return;
       if (response.code === CODES.session_ended.wire) missing.push(slot);
       else if (response.code === 0) known.activated(name, slot);
@@ -64,7 +65,8 @@ export function renewTerms(session: SessionContext, slots: SlotList, done: (rene
   });
 }
 
-function fillRenewal(op: Op, { name, receivedAt }: SessionContext, { ttlMs }: SlotList): void {
+function fillRenewal(op: Op, { calls, name, receivedAt }: SessionContext, { ttlMs }: SlotList): void {
   name.atStub(op, Kind.stubRenew, receivedAt);
   op.ttlMs = ttlMs;
+  op.set(KindFlag.wantsForced, calls.slots.upgrade?.isFinal === true);
 }

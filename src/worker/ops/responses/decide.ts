@@ -22,6 +22,7 @@ import {
 } from '../../../protocol/binary/response.ts';
 import { GrowingBytes } from '../../../protocol/bytes.ts';
 import { addSessionSlot, describeWideSlots } from '../../../protocol/binary/session-slots.ts';
+import { addForced } from '../../../protocol/binary/trailers.ts';
 import type { Activity } from '../activity/activity.ts';
 import { renderFirings } from './job-pages.ts';
 import { describeClaim, describeDelay, describeHolder, describeClaimEntry, writeLock } from './describe.ts';
@@ -97,6 +98,8 @@ export function decide(slot: Slot, op: Op, now: number, notifications: Notificat
     if (outcome.code === CODES.lock_held.wire) notifications.rejectedRequests?.see(op);
   } else flags = describe(slot, op, notifications);
   const start = writeResponse(round.responses, response);
+  if (op.kind === Kind.stubRenew && outcome.code === 0 && op.has(KindFlag.wantsForced))
+    addForced(round.responses, start, slot.losses?.forcedOf(outcome.row, now) ?? []);
   const i = round.add(op, outcome.code, flags, start);
   const { row, fencingToken, ttlMs } = outcome;
   if (flags & ResponseFlag.promisesClaim)

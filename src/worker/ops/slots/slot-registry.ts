@@ -94,6 +94,7 @@ export class SlotRegistry {
       this.served.add(owned, shard.index, announcement);
       slot.servedFrom = slot.counter;
       slot.skipped = 0;
+      slot.upgrade = this.dependencies.upgrade;
       slot.awaitFloor(this.tokenFloor);
       slot.arena.deadlines = this.sessions.deadlines;
       this.expiry.add(owned, shard);

@@ -11,12 +11,13 @@
  * renewal.
  *
  * The home of a wide session doesn't know which slots have stubs, so a missing stub proves nothing. Instead a
- * renewal reports a loss if claims of the session have expired in this worker, or recently in a slot that has
+ * renewal reports a loss if claims of the session have expired in this worker, or in a slot that has
  * arrived. A session's id may be used again, so only losses count that came after it was last found intact.
  */
 import type { EffectWriter } from '../../../lock/journal/effects.ts';
-import { apply, Outcome } from '../../../lock/machine.ts';
+import { apply, forgetExpiry, Outcome } from '../../../lock/machine.ts';
 import type { MachineObserver } from '../../../lock/machine-observer.ts';
+import { sessionFingerprint } from '../../../lock/session-state/session-losses.ts';
 import type { Slot } from '../../../lock/slot.ts';
 import {
   type SessionDeadline,
@@ -28,7 +29,8 @@ import { viewOf } from '../../../platform/byte-ranges.ts';
 import { LIMITS, ttlPadMs } from '../../../platform/limits.ts';
 import { Kind, KindFlag, type Op } from '../../../platform/op.ts';
 import { SlotSet } from '../../../platform/slot-set.ts';
-import { OpResponse } from '../../../protocol/binary/response.ts';
+import { addForced } from '../../../protocol/binary/trailers.ts';
+import { OpResponse, type ResponseBytes, writeResponse } from '../../../protocol/binary/response.ts';
 import { describeCoverage } from '../../../protocol/binary/session-slots.ts';
 import type { OwnedSlot } from '../../term/owned-slot.ts';
 import type { Expiry } from './expiry.ts';
@@ -46,6 +48,7 @@ interface Registry {
 
 interface OpenRound {
   readonly effects: EffectWriter;
+  readonly responses: ResponseBytes;
   readonly renewedDeadlines: SessionDeadline[];
   hasCapacity(): boolean;
 }
@@ -85,15 +88,19 @@ export class WideSessions {
     expiry.onDeadline = (id, now) => this.timerFired(id, now);
   }
 
-  /** Decides a stubRenew or stubEnd that has the flag `wholeTerm`. The response is valid until the next call. */
-  decide(op: Op, shard: DecidingShard, now: number): OpResponse {
+  /** Decides a stubRenew or stubEnd that has the flag `wholeTerm`. Returns the offset of its response in the round. */
+  decide(op: Op, shard: DecidingShard, now: number): number {
     shard.observer.now = now;
     this.registry.restarts.dropOldTimes();
     const slots = op.kind === Kind.stubEnd ? this.end(op, shard, now) : this.renew(op, shard, now);
-    const locks = this.deadlines.find(shard.index, nameOf(op))?.locks ?? 0;
-    describeCoverage(response, { slots, locks });
+    const deadline = this.deadlines.find(shard.index, nameOf(op));
+    describeCoverage(response, { slots, locks: deadline?.locks ?? 0 });
     response.id = op.id;
-    return response;
+    const { responses } = shard.observer.round;
+    const start = writeResponse(responses, response);
+    if (op.kind === Kind.stubRenew && op.has(KindFlag.wantsForced) && deadline !== undefined)
+      addForced(responses, start, this.forcedOf(deadline, now));
+    return start;
   }
 
   /**
@@ -164,7 +171,14 @@ export class WideSessions {
       linkedUpTo === 0
         ? numbers
         : numbers.filter((number) => served.shardSeenBy(number, linkedUpTo) === NOT_SERVED);
-    if (this.hadLoss(arrived, deadline, op, now)) return undefined;
+    const withLoss = this.withStoredLoss(arrived, op);
+    // No lock expires within a TTL of a renewal, so a loss is then that of an earlier session with this id.
+    if (
+      now >= intactAtOf(op) + op.ttlMs &&
+      (withLoss.length > 0 || this.hadRecentEnd(arrived, deadline, op, now))
+    )
+      return undefined;
+    if (!this.forgetLosses(withLoss, op, shard)) return new SlotSet();
     for (const number of served.withStub(arrived, deadline)) {
       const arena = served.arenas[number]!;
       const stub = this.stubIn(number, deadline);
@@ -182,21 +196,51 @@ export class WideSessions {
       }
       linkStub(arena, stub, number, deadline);
       if (boundCount(arena, stub) === 0) deadline.emptied.add(number);
+      if (slot.losses?.forced.has(stub)) deadline.forcedIn.add(number);
     }
     deadline.linkedUpTo = announcement;
     return set;
   }
 
+  private withStoredLoss(slots: readonly number[], { bytes, keyAt, keyLength }: Op): OwnedSlot[] {
+    const fingerprint = sessionFingerprint(bytes, keyAt, keyLength);
+    const owned = slots.map((number) => this.served.owned[number]!);
+    return owned.filter(({ slot }) => slot.losses?.expired.includes(fingerprint));
+  }
+
+  /** Returns false if the round is full. */
+  private forgetLosses(
+    slots: readonly OwnedSlot[],
+    op: Op,
+    { observer, slotChanged }: DecidingShard,
+  ): boolean {
+    for (const owned of slots) {
+      if (!observer.round.hasCapacity()) return false;
+      forgetExpiry(owned.slot, op, observer.round.effects);
+      slotChanged(owned);
+    }
+    return true;
+  }
+
+  private forcedOf(deadline: SessionDeadline, now: number): number[] {
+    return [...deadline.forcedIn].flatMap((number) => {
+      const stub = this.linkedStubIn(number, deadline);
+      const forced = this.served.owned[number]?.slot.losses?.forcedOf(stub, now) ?? [];
+      if (forced.length === 0) deadline.forcedIn.delete(number);
+      return forced;
+    });
+  }
+
   /**
-   * Whether claims of the session have expired under the previous owners of these slots. Loading a slot makes its
+   * Until the upgrade is final, slots store no losses, and only their ended stubs show one. Loading a slot makes its
    * ended stubs look recent, so they may also be those of an earlier session with the same id.
    */
-  private hadLoss(arrived: readonly number[], deadline: SessionDeadline, op: Op, now: number): boolean {
+  private hadRecentEnd(arrived: readonly number[], deadline: SessionDeadline, op: Op, now: number): boolean {
     const { served } = this;
     const { view, keyLength } = deadline;
     // The slots forget ended stubs after this time, and the worker has its own record of later losses.
     const isRemembered = now - this.registry.servedAt <= 2 * this.requestTimeoutMs;
-    if (!isRemembered || now < intactAtOf(op) + op.ttlMs) return false;
+    if (!isRemembered) return false;
     return arrived.some(
       (number) =>
         served.arenas[number]!.ended!.has(served.tableOf(number), 0, view, 0, keyLength, now) &&
@@ -208,11 +252,17 @@ export class WideSessions {
 
   /** Lets the stubs without locks expire now. An acquire creates them again. */
   private endEmptyStubs(deadline: SessionDeadline, now: number): void {
+    /** Their stubs are still needed to report forced claims. */
+    const reporting: number[] = [];
     for (const number of deadline.emptied) {
       const stub = this.linkedStubIn(number, deadline);
       if (stub === 0) continue;
       const { slot } = this.served.owned[number]!;
       if (boundCount(slot.arena, stub) > 0) continue;
+      if ((slot.losses?.forcedOf(stub, now).length ?? 0) > 0) {
+        reporting.push(number);
+        continue;
+      }
       // The commit of its own renewal would revive the stub, without a link.
       if (slot.awaitsCommit(stub)) return;
       unlinkStub(slot.arena, stub);
@@ -220,6 +270,7 @@ export class WideSessions {
       this.expiry.schedule(slot.arena, stub, now);
     }
     deadline.emptied.clear();
+    for (const number of reporting) deadline.emptied.add(number);
   }
 
   /** Returns the slots that have no stub of the session any more. */

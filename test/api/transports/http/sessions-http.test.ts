@@ -41,6 +41,17 @@ describe('a session over HTTP', () => {
     expectProblem(await send('PUT'), 'session_ended');
   });
 
+  test.each([1, 40])('a keep-alive lists the lock that was forced out of %i', async (locks) => {
+    const keepAlive = async () =>
+      (await call(rig, 'PUT', '/v1/sessions', {}, { 'holdfast-session-id': ID })).body;
+    await call(rig, 'POST', '/v1/sessions', { sessionId: ID });
+    const { body: forced } = await call(rig, 'POST', '/v1/locks/forced', { sessionId: ID });
+    for (let i = 1; i < locks; i++) await call(rig, 'POST', `/v1/locks/kept-${i}`, { sessionId: ID });
+    expect(await keepAlive()).toMatchObject({ forced: [] });
+    await call(rig, 'DELETE', '/v1/locks/forced?force=true&reason=test');
+    expect(await keepAlive()).toMatchObject({ forced: [forced.fencingToken] });
+  });
+
   test('an id is generated when none is given', async () => {
     const { body } = await call(rig, 'POST', '/v1/sessions');
     expect(body.sessionId).toMatch(/^[0-9a-f-]{36}$/);

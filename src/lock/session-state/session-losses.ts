@@ -1,0 +1,57 @@
+/**
+ * What a slot stores about locks that sessions have lost, for their keep-alives (docs/internals/sessions.md). The
+ * machine and the replay make the same calls.
+ */
+import { fingerprintText } from '../table/ended-tokens.ts';
+
+/** 2 KiB in a checkpoint. A loss goes unnoticed only if every slot in which it happened has this many later ones. */
+export const EXPIRED_SESSIONS_MAX = 256;
+/** Per stub. Beyond it, `MANY_FORCED` replaces the fencing tokens. */
+export const FORCED_PER_STUB_MAX = 64;
+/** In place of fencing tokens: any lock of the session may have been forced out. */
+export const MANY_FORCED = 0;
+
+interface Forced {
+  readonly fencingTokens: readonly number[];
+  /** Monotonic ms. In memory only. */
+  readonly reportedUntil: number;
+}
+
+export class SessionLosses {
+  /** The fingerprints of the stubs that have expired with claims, oldest first. */
+  readonly expired: number[] = [];
+  /** By the row of a stub. */
+  readonly forced = new Map<number, Forced>();
+
+  addExpired(fingerprint: number): void {
+    this.forgetExpired(fingerprint);
+    if (this.expired.push(fingerprint) > EXPIRED_SESSIONS_MAX) this.expired.shift();
+  }
+
+  forgetExpired(fingerprint: number): void {
+    const at = this.expired.indexOf(fingerprint);
+    if (at >= 0) this.expired.splice(at, 1);
+  }
+
+  /**
+   * A client without a successful keep-alive for a TTL has lost its session anyway. Twice that time also covers the
+   * commit of the last keep-alive before `now`.
+   */
+  addForced(stub: number, fencingToken: number, ttlMs: number, now: number): void {
+    const before = this.forced.get(stub)?.fencingTokens ?? [];
+    const isFull = before.length === FORCED_PER_STUB_MAX || before[0] === MANY_FORCED;
+    const fencingTokens = isFull ? [MANY_FORCED] : [...before, fencingToken];
+    this.forced.set(stub, { fencingTokens, reportedUntil: now + 2 * ttlMs });
+  }
+
+  /** The fencing tokens that a keep-alive must report at `now`. */
+  forcedOf(stub: number, now: number): readonly number[] {
+    const forced = this.forced.get(stub);
+    return forced !== undefined && now < forced.reportedUntil ? forced.fencingTokens : [];
+  }
+}
+
+/** The low 52 bits of the fingerprint of a stub's key, which fit into a varint. */
+export function sessionFingerprint(key: Uint8Array, at: number, length: number): number {
+  return Number.parseInt(fingerprintText(0, key, at, length).slice(3), 16);
+}
