@@ -14,7 +14,7 @@ namespaceOverride: ''
 commonLabels: {}
 commonAnnotations: {}
 
-# The cluster's id, in quotes. Set it after the first install, so that no pod takes empty shards for new ones.
+# The id of an existing cluster, in quotes. The pods then serve no other, and an install creates none.
 clusterId: ''
 # The family of the pods' primary addresses: IPv4 or IPv6. Default: the first of service.ipFamilies, or IPv4.
 ipFamily: ''
@@ -52,9 +52,10 @@ tls:
 etcd:
   enabled: true
   shards: 2
-  # Mutual TLS between the members, and for Holdfast. Changing `enabled` after the install takes a restore.
+  # Mutual TLS between the members, and for Holdfast.
   tls:
-    enabled: false
+    # Required: true, which is recommended, or false. Changing it after the install takes a restore.
+    enabled: null
     # Has ca.crt, tls.crt and tls.key. The certificate is for servers and clients, and names every member.
     existingSecret: holdfast-etcd-tls
   image:

@@ -20,6 +20,9 @@ const LOG_EXIT_MS = 1_000;
 export type Log<Level extends LogLevel = LogLevel> = Readonly<
   Record<Level, (fields: Readonly<Record<string, unknown>>, message: string) => void>
 >;
+const ignore = (): void => {};
+export const SILENT_LOG: Log = { debug: ignore, info: ignore, warn: ignore, error: ignore, fatal: ignore };
+
 export type LogFormat = 'pretty' | 'json' | 'ecs';
 
 const OPTIONS = {

@@ -35,6 +35,7 @@ function blocksOf(title: string, language: string): string[] {
 const EXAMPLES = blocksOf('Configure', 'yaml');
 const [EXTERNAL_ETCD, ...OTHER_EXAMPLES] = EXAMPLES;
 const [GATEWAYS] = blocksOf('Gateways', 'yaml');
+const PLAIN_ETCD = 'etcd: { tls: { enabled: false } }';
 const CLUSTER_KEY = 'a secret of the cluster';
 /** The values that the page has no example for. */
 const OTHER_VALUES = JSON.stringify({
@@ -125,8 +126,10 @@ async function manifestsFrom(command: string): Promise<any[]> {
   return parseAllDocuments(await shell(command)).flatMap((document) => document.toJS() ?? []);
 }
 
+/** Renders an upgrade, which has no Job that creates the cluster. */
 function render(values: readonly string[], release = 'holdfast', chart = 'deploy/helm'): Promise<any[]> {
-  return manifestsFrom(`helm template ${release} ${chart} --kube-version 1.30.0 ${valueFlags(values)}`);
+  const flags = valueFlags(release === 'shop' ? values : [PLAIN_ETCD, ...values]);
+  return manifestsFrom(`helm template ${release} ${chart} --is-upgrade --kube-version 1.30.0 ${flags}`);
 }
 
 /** Writes the server pod's volumes to disk, and reads its settings as Holdfast does. */
@@ -163,7 +166,9 @@ const templatesOf = (manifests: readonly any[]): any[] =>
 describe.skipIf(programs === undefined)('the chart', () => {
   it('passes the linter with every example, and has the version of the package', async () => {
     for (const values of [[], [...EXAMPLES, GATEWAYS], [OTHER_VALUES]])
-      await shell(`helm lint --strict --kube-version 1.30.0 deploy/helm ${valueFlags(values)}`);
+      await shell(
+        `helm lint --strict --kube-version 1.30.0 deploy/helm ${valueFlags([PLAIN_ETCD, ...values])}`,
+      );
     expect(parse(read('deploy/helm/Chart.yaml')).appVersion).toBe(VERSION);
   });
 
@@ -187,6 +192,34 @@ describe.skipIf(programs === undefined)('the chart', () => {
     };
     const kustomized = await manifestsFrom('kubectl kustomize deploy/kubernetes/with-etcd');
     expect(comparable(chart)).toEqual(comparable(kustomized));
+  });
+
+  it("renders nothing until etcd's TLS is chosen", async () => {
+    await expect(shell('helm template deploy/helm --kube-version 1.30.0')).rejects.toMatchObject({
+      stderr: expect.stringMatching(/set etcd.tls.enabled.*true is recommended.*without TLS must set false/),
+    });
+    await shell(`helm template deploy/helm --kube-version 1.30.0 ${valueFlags([EXTERNAL_ETCD])}`);
+  });
+
+  it('creates the cluster in a Job of the install, and never in a server', async () => {
+    const install = (...values: string[]): Promise<any[]> =>
+      manifestsFrom(
+        `helm template holdfast deploy/helm --kube-version 1.30.0 ${valueFlags([PLAIN_ETCD, ...values])}`,
+      );
+    const jobsIn = (manifests: any[]): any[] => manifests.filter(({ kind }) => kind === 'Job');
+    const manifests = await install();
+    const [job] = jobsIn(manifests);
+    expect(settingsOf(manifests).joinOnly).toBe(true);
+    const policy = find(manifests, 'NetworkPolicy', 'holdfast-etcd-s0');
+    expect(podsAdmittedBy(policy, [{ ...job, kind: 'Deployment' }], 'client')).toEqual([job.metadata.name]);
+    expect(await install()).toEqual(manifests);
+    expect(jobsIn(await install('image: { tag: next }'))[0].metadata.name).not.toBe(job.metadata.name);
+    for (const later of [
+      render([]),
+      install("clusterId: '5f0c2a9e41d7b386'"),
+      install('restore: { enabled: true }'),
+    ])
+      expect(jobsIn(await later)).toEqual([]);
   });
 
   it('turns the examples into settings that Holdfast accepts', async () => {
@@ -372,7 +405,13 @@ describe.skipIf(programs === undefined)('the chart', () => {
         openshift: { enabled: true },
         other: 1,
       },
-      b: { nameOverride: 'b', commonLabels: { 'app.kubernetes.io/name': 'shop' }, backup: { enabled: true } },
+      a: parse(PLAIN_ETCD),
+      b: {
+        ...parse(PLAIN_ETCD),
+        nameOverride: 'b',
+        commonLabels: { 'app.kubernetes.io/name': 'shop' },
+        backup: { enabled: true },
+      },
       c: { enabled: false },
     };
     const manifests = await render([JSON.stringify(values)], 'shop', './shop');
@@ -396,7 +435,7 @@ describe.skipIf(programs === undefined)('the chart', () => {
     '--set=podSecurityContext.{runAsUser,runAsGroup,fsGroup}=null',
   ])('leaves the ids to the cluster with %s', async (flags) => {
     const manifests = await manifestsFrom(
-      `helm template deploy/helm --kube-version 1.30.0 ${valueFlags(OTHER_EXAMPLES)} ${flags}`,
+      `helm template deploy/helm --kube-version 1.30.0 ${valueFlags([PLAIN_ETCD, ...OTHER_EXAMPLES])} ${flags}`,
     );
     expect(templatesOf(manifests).map(({ spec }) => Object.keys(spec.securityContext).join())).toEqual(
       Array(5).fill('runAsNonRoot,seccompProfile'),
@@ -560,12 +599,16 @@ describe.skipIf(programs === undefined || etcdMissing)('a real kube-apiserver', 
   });
 
   it('accepts the pods of a restore', async () => {
-    await shell('helm install third deploy/helm --namespace holdfast --set restore.enabled=true');
+    await shell(
+      'helm install third deploy/helm --namespace holdfast --set restore.enabled=true,etcd.tls.enabled=true',
+    );
     expect(namesOf(await stored('pods'))).toEqual(['third-holdfast-restore']);
   });
 
   it('accepts a second release with the remaining values', async () => {
-    await shell(`helm install second deploy/helm --namespace holdfast ${valueFlags([OTHER_VALUES])}`);
+    await shell(
+      `helm install second deploy/helm --namespace holdfast ${valueFlags([PLAIN_ETCD, OTHER_VALUES])}`,
+    );
     expect(find(await stored('services'), 'Service', 'second-holdfast').spec.type).toBe('LoadBalancer');
   });
 

@@ -1,4 +1,5 @@
 /** Checks the Docker Compose files and the systemd units of deploy/. */
+import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
@@ -14,6 +15,22 @@ it("starts Holdfast's unit after etcd's, but without waiting for a quorum", () =
   const unit = textOf('deploy/systemd/holdfast-etcd.service');
   expect(unit).toMatch(/^Before=holdfast\.service$/m);
   expect(unit).toMatch(/^Type=exec$/m);
+});
+
+it.each([
+  [undefined, 78],
+  ['tls', 78],
+  ['http', 0],
+  ['https', 0],
+])("etcd's unit with SCHEME=%s begins with the exit code %i", (SCHEME, code) => {
+  const unit = textOf('deploy/systemd/holdfast-etcd.service');
+  expect(unit).not.toMatch(/^Environment=.*SCHEME/m);
+  const [, script] = /^ExecStartPre=\/bin\/sh -c '(.*)'$/m.exec(unit)!;
+  const { status, stderr } = spawnSync('sh', ['-c', script.split('$$').join('$')], {
+    env: { SCHEME },
+    encoding: 'utf8',
+  });
+  expect([status, stderr.includes('needs SCHEME=http')]).toEqual([code, code !== 0]);
 });
 
 it.each([

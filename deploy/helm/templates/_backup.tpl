@@ -8,10 +8,7 @@
 {{- $pod := set $template.spec "restartPolicy" "Never" -}}
 {{- $claim := $values.existingClaim | default (printf "%s-backups" $name) -}}
 {{- include "holdfast.mount" (list $pod "backups" "/backups" (dict "persistentVolumeClaim" (dict "claimName" $claim))) -}}
-{{- include "holdfast.mount" (list $pod "data" "/data" (dict "emptyDir" (dict "sizeLimit" "64Mi"))) -}}
-{{- include "holdfast.mount" (list $pod "shards" "/etc/holdfast/shards" (dict "configMap" (dict "name" (printf "%s-shards" $name)))) -}}
-{{- include "holdfast.env" (list (first $pod.containers) "HOLDFAST_SHARDS" "/etc/holdfast/shards/shards.yaml") -}}
-{{- include "holdfast.mountEtcdSecret" (list $root $pod) -}}
+{{- include "holdfast.mountShards" (list $root $pod) -}}
 {{- include "holdfast.finishPod" (list $root $template $values) -}}
 {{- toYaml $template -}}
 {{- end -}}

@@ -114,6 +114,22 @@ Arguments: root context, the pod's app.kubernetes.io/name, container.
 {{- toYaml (dict "metadata" (dict "labels" $labels) "spec" $pod) -}}
 {{- end -}}
 
+{{/* Connects a command's pod to the shards. Arguments: root context, pod spec. */}}
+{{- define "holdfast.mountShards" -}}
+{{- $root := first . -}}
+{{- $pod := last . -}}
+{{- $name := include "holdfast.fullname" $root -}}
+{{- include "holdfast.mount" (list $pod "data" "/data" (dict "emptyDir" (dict "sizeLimit" "64Mi"))) -}}
+{{- include "holdfast.mount" (list $pod "shards" "/etc/holdfast/shards" (dict "configMap" (dict "name" (printf "%s-shards" $name)))) -}}
+{{- include "holdfast.env" (list (first $pod.containers) "HOLDFAST_SHARDS" "/etc/holdfast/shards/shards.yaml") -}}
+{{- include "holdfast.mountEtcdSecret" (list $root $pod) -}}
+{{- end -}}
+
+{{/* Not empty if the release has the Job of init.yaml. */}}
+{{- define "holdfast.createsCluster" -}}
+{{- if and .Release.IsInstall (not .Values.clusterId) (not (.Values.restore).enabled) }}true{{ end -}}
+{{- end -}}
+
 {{/* Connects a pod to Kafka. Arguments: root context, pod spec. */}}
 {{- define "holdfast.kafka" -}}
 {{- $root := first . -}}

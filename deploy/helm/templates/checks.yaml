@@ -3,6 +3,9 @@
 {{- if eq .etcd.enabled (not (empty .externalEtcd.shards)) -}}
   {{- fail "use either the bundled etcd or your own: list externalEtcd.shards and set etcd.enabled=false, or do neither" -}}
 {{- end -}}
+{{- if and .etcd.enabled (not (kindIs "bool" (.etcd.tls).enabled)) -}}
+  {{- fail "set etcd.tls.enabled, because access to etcd controls every lock. true is recommended: it turns on mutual TLS, with a certificate that you create as docs/operating/kubernetes.md shows. An existing installation without TLS must set false, because changing it takes a restore" -}}
+{{- end -}}
 {{- $names := list -}}
 {{- range .externalEtcd.shards -}}
   {{- if has .name $names }}{{ fail (printf "externalEtcd.shards lists %s twice" .name) }}{{ end -}}

@@ -19,6 +19,7 @@
 {{- $_ = set $servers "matchLabels" (dict "app.kubernetes.io/instance" (include "holdfast.instance" $)) -}}
 {{- $names := first $servers.matchExpressions -}}
 {{- if ($.Values.gateways).enabled }}{{ $_ = set $names "values" (append $names.values "holdfast-gateway") }}{{ end -}}
+{{- if include "holdfast.createsCluster" $ }}{{ $_ = set $names "values" (append $names.values "holdfast-init") }}{{ end -}}
 {{- if or ($.Values.backup).enabled ($.Values.restore).enabled -}}
   {{- $_ = set $names "values" (append $names.values "holdfast-backup") -}}
 {{- end -}}

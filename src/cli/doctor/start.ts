@@ -11,6 +11,7 @@ import { systemClock } from '../../platform/clock.ts';
 import type { Settings } from '../../platform/config/settings.ts';
 import type { ShardsFile } from '../../platform/config/shards.ts';
 import { Check, type Finding } from '../../platform/finding.ts';
+import { SILENT_LOG } from '../../platform/log.ts';
 import { dataFileOf } from '../../storage/embedded/data-file.ts';
 import { engineOf } from '../../storage/engines.ts';
 import { PositionFiles } from '../../storage/position-files.ts';
@@ -35,10 +36,6 @@ import { checkUpgrade } from './upgrade.ts';
 const UPGRADE_CHECK_MS = 120_000;
 const SEE_RECOVERY = 'see the message, and docs/operating/recovery.md';
 
-const ignore = (): void => {};
-/** Other checks report what a start would warn of. */
-const NO_LOG = { debug: ignore, info: ignore, warn: ignore, error: ignore, fatal: ignore };
-
 /** @param real the stores of all shards in the file, in its order */
 export async function checkStart(
   real: readonly ShardStore[],
@@ -49,7 +46,8 @@ export async function checkStart(
   const stores = real.map((store) => new DryRunStore(store));
   let record: ClusterRecord;
   try {
-    const { cluster, plan } = await joinCluster(stores, file, settings, NO_LOG);
+    // Other checks report what a start would warn of.
+    const { cluster, plan } = await joinCluster(stores, file, settings, SILENT_LOG);
     record = cluster;
     for (const shard of plan.shards) engineOf(shard).checkSettings?.(shard);
     await checkAuditLog(settings.audit, cluster.id);
@@ -106,7 +104,7 @@ async function checkTakeover(store: ShardStore, positions: ShardPositions): Prom
   try {
     // The check of the shard's data has reported it.
     if (await isHalted(store)) return [];
-    const view = { records: new Map(), moved: new Map(), forget: ignore };
+    const view = { records: new Map(), moved: new Map(), forget() {} };
     await new OlderCopyDetector(store, view, systemClock, positions).checkBeforeTerm();
     // Owners delete journals while they are being read.
     const terms = await store.range(TERM_PREFIX, prefixEnd(TERM_PREFIX), { limit: 1 });

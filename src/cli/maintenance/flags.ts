@@ -1,13 +1,24 @@
 /**
- * The flags of `holdfast shards backup`, `restore` and `defrag`. Unlike the other `shards` commands, they
+ * The flags of `holdfast shards init`, `backup`, `restore` and `defrag`. Unlike the other `shards` commands, they
  * work on the stores directly, so they also help while the service is down.
  */
 import { type Command, Option } from 'commander';
 import { longestTtl, respond } from '../client/program.ts';
+import type { InitFlags } from './init.ts';
 import type { RestoreFlags } from './restore/restore.ts';
 import type { MaintenanceFlags } from './targets.ts';
 
 export function addMaintenance(shards: Command): void {
+  shards
+    .command('init')
+    .description('create the cluster on empty etcd shards, for servers that have --join-only')
+    .option('--shards <file>', 'the shards file (HOLDFAST_SHARDS)')
+    .option('--region <name>', 'with places, a region of the places to create (HOLDFAST_REGION)')
+    .option('--config <file>', 'settings file of holdfast serve (HOLDFAST_CONFIG)')
+    .option('--json', 'print results and errors as JSON')
+    .allowExcessArguments(false)
+    .addHelpText('after', '\nExamples:\n  holdfast shards init --shards shards.yaml\n')
+    .action((flags: InitFlags) => respond(flags, async () => (await import('./init.ts')).init(flags)));
   withStorage(
     shards.command('backup <dir>').description('copy every shard to a new folder, while the service runs'),
     ['backup backups/monday --shards shards.yaml', 'backup backups/monday --data /var/lib/holdfast'],

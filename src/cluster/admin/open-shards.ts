@@ -148,7 +148,7 @@ export async function joinCluster(
   const own = stores.filter((_, i) => isServedIn(shardsFile.shards[i], settings.region));
   for (const store of stores) await asUnreachable(store, deleteOldTerms(store));
   await checkExpectedCluster(stores, shardsFile.shards, settings);
-  if (settings.role === 'gateway') await checkBootstrapped(own, shardsFile.shards);
+  if (settings.role === 'gateway' || settings.joinOnly) await checkBootstrapped(own, shardsFile.shards);
   const cluster = await open(
     stores,
     { ...shardsFile, allowsRollback: settings.allowRollback },

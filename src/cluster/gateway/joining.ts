@@ -1,4 +1,4 @@
-/** What a gateway requires of the shards before it starts. */
+/** What a gateway, or an owner with `--join-only`, requires of the shards before it starts. */
 import { ConfigError } from '../../platform/config/error.ts';
 import type { Settings } from '../../platform/config/settings.ts';
 import type { ShardSettings } from '../../platform/config/shards.ts';
@@ -17,7 +17,7 @@ export function checkRole(role: Settings['role'], shards: readonly ShardSettings
 }
 
 /**
- * Only owners create a cluster or a place. Gateways come and go without data, so they could not tell new shards
+ * Gateways and pods create no cluster and no place. They come and go without data, so they could not tell new shards
  * from shards that have lost everything.
  * @param stores the stores of this process's region
  * @throws ClusterUnreachable until each of their places exists
@@ -26,6 +26,7 @@ export async function checkBootstrapped(
   stores: readonly ShardStore[],
   shards: readonly ShardSettings[],
 ): Promise<void> {
+  if (!shards.every(isSharedShard)) throw new ConfigError(EMBEDDED);
   const { found, failures } = await readAll(stores);
   const placeOf = (store: ShardStore) => shards.find(({ name }) => name === store.name)!.place?.name;
   const existing = new Set(found.filter(({ record }) => record?.born).map(({ store }) => placeOf(store)));
@@ -36,4 +37,8 @@ export async function checkBootstrapped(
   throw new ClusterUnreachable(failures);
 }
 
-const NO_CLUSTER = 'the shard has no cluster yet, and a gateway creates none: start an owner';
+const EMBEDDED =
+  '--join-only needs etcd shards, because only the server creates embedded ones: use --cluster-id instead';
+const NO_CLUSTER =
+  'the shard has no cluster, and this process creates none. If the cluster is new, run holdfast shards init. ' +
+  'Otherwise bring its data back (docs/operating/recovery.md, "All shards are empty")';

@@ -63,6 +63,8 @@ export interface Settings extends FoundTraces {
   readonly allowRollback: boolean;
   /** The id of the cluster that the shards must have. With it, the process never creates a cluster. */
   readonly clusterId: string | undefined;
+  /** Whether the process waits for empty shards to get a cluster, instead of creating one. */
+  readonly joinOnly: boolean;
   /** Where this process runs, if the shards file has places. */
   readonly region: string | undefined;
   /** Absolute path. */
@@ -397,6 +399,13 @@ const TABLE: readonly Setting[] = [
     'the cluster that the data folder has recorded',
   ),
   setting(
+    'join-only',
+    '[on|off]',
+    z.preprocess(asOnOrOff, oneOf(['on', 'off'], 'on or off')),
+    'never create a cluster; on empty etcd shards, wait for holdfast shards init',
+    'off',
+  ),
+  setting(
     'cluster-key',
     '<file>',
     text('the path of a file with a secret'),
@@ -593,6 +602,7 @@ export function readSettings(
     directRouting: value<string>('direct-routing', 'off') === 'on',
     allowRollback: value<string>('allow-rollback', 'off') === 'on',
     clusterId: value<string | undefined>('cluster-id', undefined),
+    joinOnly: value<string>('join-only', 'off') === 'on',
     region: value<string | undefined>('region', undefined),
     data: value('data', resolve(DATA)),
     keys: value<string | undefined>('keys', undefined),

@@ -9,6 +9,7 @@ import { etcdMissing } from '../../servers/missing/etcd.ts';
 import { PROVISION_MS } from '../../../harness/servers/etcd.ts';
 import { ROOT, temporaryFolder } from '../../../harness/servers/holdfast.ts';
 import { serverRuntime } from '../../../harness/servers/runtime.ts';
+import { holdfast } from '../../cli/command.ts';
 import { HttpClient } from '../http.ts';
 import { Stage } from '../stores.ts';
 import { until } from '../../../harness/patience.ts';
@@ -94,4 +95,40 @@ test.each(['pretty', 'json'])('the service goes on when nobody reads its output 
     child.kill('SIGKILL');
     await folder.remove();
   }
+});
+
+describe.skipIf(etcdMissing)('--join-only', () => {
+  const stage = new Stage('etcd', [1]);
+  beforeAll(() => stage.open(), PROVISION_MS);
+  afterAll(() => stage.close());
+
+  async function shardsFileOf(endpoints: readonly string[]): Promise<string> {
+    const path = join(stage.folder, 'joined.yaml');
+    await writeFile(path, JSON.stringify({ shards: [{ name: 's0', engine: 'etcd', endpoints }] }));
+    return path;
+  }
+
+  const init = (...flags: string[]) =>
+    holdfast(['shards', 'init', '--json', ...flags], stage.folder, { HOLDFAST_DATA: 'other' });
+
+  test('waits on empty shards until holdfast shards init has created the cluster', async () => {
+    const shards = await shardsFileOf(stage.etcd[0].endpoints);
+    const server = await stage.spawn({ args: ['--join-only', '--shards', shards] });
+    const http = new HttpClient(server.url);
+    await until(() => expect(server.output).toContain('run holdfast shards init'));
+    expect((await http.acquire('early')).status).toBe(503);
+    const created = await init('--shards', shards);
+    expect(created).toMatchObject({ code: 0, stdout: expect.stringMatching(/"cluster": ?"[\da-f]{16}"/) });
+    await server.serving();
+    expect((await http.acquire('held', { ttlMs: 600_000 })).status).toBe(201);
+    expect(await init('--shards', shards)).toEqual(created);
+    expect((await http.acquire('held')).status).toBe(409);
+  });
+
+  test('holdfast shards init names what it lacks', async () => {
+    const [closed] = await freePorts(1);
+    const unreachable = await init('--shards', await shardsFileOf([`http://127.0.0.1:${closed}`]));
+    expect(unreachable).toMatchObject({ code: 69, stderr: expect.stringContaining('shard s0: ') });
+    expect(await init()).toMatchObject({ code: 64, stderr: expect.stringContaining('etcd shards') });
+  });
 });

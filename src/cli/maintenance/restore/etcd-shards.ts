@@ -75,13 +75,13 @@ function keysOf(shard: SavedShard, path: string): [string, number][] {
 
 /** The commands that load a snapshot into the members of deploy/systemd/holdfast-etcd.service. */
 export function loadingSteps(shard: string, path: string, stamp: string): string {
-  const peers = [1, 2, 3].map((i) => `m${i}=\${SCHEME:-http}://\${M${i}}:2380`).join(',');
+  const peers = [1, 2, 3].map((i) => `m${i}=\${SCHEME}://\${M${i}}:2380`).join(',');
   return `As root, on all etcd members of shard ${shard}:
   systemctl stop holdfast-etcd
 Then copy the snapshot to each of them, and run:
   . /etc/holdfast/etcd.env
   [ ! -e ${ETCD_FOLDER}/member ] || mv ${ETCD_FOLDER}/member ${ETCD_FOLDER}.replaced.${stamp}
-  etcdutl snapshot restore ${shellLine([path])} --data-dir ${ETCD_FOLDER} --name "\${NAME}" --initial-cluster "${peers}" --initial-cluster-token holdfast --initial-advertise-peer-urls "\${SCHEME:-http}://\${ADDRESS}:2380"
+  etcdutl snapshot restore ${shellLine([path])} --data-dir ${ETCD_FOLDER} --name "\${NAME}" --initial-cluster "${peers}" --initial-cluster-token holdfast --initial-advertise-peer-urls "\${SCHEME}://\${ADDRESS}:2380"
   chown -R holdfast: ${ETCD_FOLDER}
   systemctl start --no-block holdfast-etcd`;
 }
