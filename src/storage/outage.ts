@@ -30,7 +30,7 @@ const REASON_TEXT: Readonly<Record<ShardReason, string>> = {
   too_large: 'a message exceeds a size limit',
   invalid: 'the request is invalid',
   halted: 'halted, because its data went back in time',
-  no_cluster: 'no owner has created the cluster',
+  no_cluster: 'no owner has created the cluster: if it is new, run holdfast shards init',
   other_layout: 'the cluster or its places have changed: restart this process',
   other: 'unexpected error',
 };

@@ -78,7 +78,10 @@ describe.skipIf(etcdMissing)('gateways', () => {
     first = await stage.spawn({ args: GATEWAY });
     await until(async () => {
       const { status, body } = await at(first).call('GET', '/readyz');
-      expect([status, body.shards[0].reason]).toEqual([503, 'no owner has created the cluster']);
+      expect([status, body.shards[0].reason]).toEqual([
+        503,
+        'no owner has created the cluster: if it is new, run holdfast shards init',
+      ]);
     }, POLLED);
     expect(await store.get(CLUSTER_KEY)).toBeUndefined();
     owner = await stage.start({ args: COMMON, apiKey: admin.key });
