@@ -1,7 +1,7 @@
 /** How the commands end: their JSON result, their errors and their exit code. */
 import { accessSync, constants, existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { CommandError, ignoreOutputErrors } from '../../src/cli/exit.ts';
+import { CommandError, ignoreOutputErrors, watchOutput } from '../../src/cli/exit.ts';
 import { ConfigError, EXIT_CONFIG } from '../../src/platform/config/error.ts';
 import { redact } from '../../src/platform/config/redact.ts';
 import { say } from '../report/terminal.ts';
@@ -10,6 +10,7 @@ import { say } from '../report/terminal.ts';
 export async function runCommand(name: string, work: () => Promise<number>): Promise<void> {
   // Ctrl-C also ends the reader of a pipe, while the driver still has locks to release.
   ignoreOutputErrors();
+  watchOutput({ onlyPrints: false });
   try {
     process.exitCode = await work();
   } catch (error) {

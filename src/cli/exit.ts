@@ -12,6 +12,8 @@ export const Exit = {
   noInput: 66,
   unavailable: 69,
   software: 70,
+  /** The result could not be written. */
+  output: 74,
   /** The lock was not acquired. A retry may succeed. */
   notAcquired: 75,
   /** The lock was acquired and then lost. This code is not in sysexits. */
@@ -31,11 +33,40 @@ export class CommandError extends Error {
 }
 
 /**
+ * Makes a command fail if its result is lost, as on a full disk. A reader that stops early, as `head` does, loses
+ * nothing that it wanted. Either way a command finishes its work, unless printing is all that it does.
+ */
+export function watchOutput({ onlyPrints }: { readonly onlyPrints: boolean }): void {
+  let lost: Error | undefined;
+  process.stdout.on('error', (error: NodeJS.ErrnoException) => {
+    if (error.code !== 'EPIPE') lost ??= error;
+    if (onlyPrints) process.exit(0);
+  });
+  process.on('exit', (code) => {
+    if (lost === undefined || code !== 0) return;
+    process.stderr.write(`holdfast: the result could not be written: ${lost.message}\n`);
+    process.exitCode = Exit.output;
+  });
+}
+
+/**
+ * Prints the only copy of a secret. If that fails, nobody can use or remove what the command has created.
+ * @param undo removes it, and returns a sentence that says so
+ * @throws CommandError
+ */
+export async function deliver(line: string, undo: () => Promise<string> | string): Promise<void> {
+  const error = await new Promise<Error | null | undefined>((resolve) =>
+    process.stdout.write(`${line}\n`, resolve),
+  );
+  if (error)
+    throw new CommandError(Exit.output, `the result could not be written: ${error.message}. ${await undo()}`);
+}
+
+/**
  * Keeps a full disk or a closed pipe from ending the process. The log has its own protection; this covers
  * Node's warnings, libraries and the messages of `holdfast up`.
  */
 export function ignoreOutputErrors(): void {
-  // main.ts ends other commands when their reader has gone.
   for (const stream of [process.stdout, process.stderr])
     stream.removeAllListeners('error').on('error', () => {});
   const terminals = [0, 1, 2].filter((fd) => isatty(fd));

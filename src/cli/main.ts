@@ -10,11 +10,14 @@ import { redact } from '../platform/config/redact.ts';
 import { UnsupportedSystem } from '../platform/errors.ts';
 import { VERSION } from '../platform/version.ts';
 import { addClientCommands, COMPLETION } from './client/program.ts';
-import { CommandError, Exit } from './exit.ts';
+import { CommandError, Exit, watchOutput } from './exit.ts';
 import { addMaintenance } from './maintenance/flags.ts';
 
 /** tools/bundle-loadtest.js builds it from loadtest/commands/program.ts. */
 const LOAD_COMMANDS = '../loadtest/program.js';
+
+/** Their output can be long or endless, so they end with their reader. */
+const LISTINGS = new Set(['ls', 'watch', 'top', 'journal']);
 
 interface LoadCommands {
   addLoadCommands(program: Command): Promise<void>;
@@ -77,13 +80,8 @@ function report(message: string): void {
   process.stderr.write(`holdfast: ${redact(message)}\n`);
 }
 
-// A reader may stop early (`holdfast journal dump | head`); that is not an error.
 // `run` leaves standard output to its command: Node changes the mode of a pipe when it opens the stream.
-if (process.argv[2] !== 'run') {
-  process.stdout.on('error', (error: NodeJS.ErrnoException) => {
-    if (error.code === 'EPIPE') process.exit(0);
-  });
-}
+if (process.argv[2] !== 'run') watchOutput({ onlyPrints: LISTINGS.has(process.argv[2]) });
 
 // A request to reload may come while the service still loads its code. It reads its files afterwards.
 if (process.argv[2] === 'serve') process.on('SIGHUP', () => {});

@@ -1,6 +1,6 @@
 /** `holdfast acquire`, `renew`, `release`: for scripts that hold a lock over several commands. */
 import { addAbortSignal } from 'node:stream';
-import { CommandError, Exit } from '../exit.ts';
+import { CommandError, deliver, Exit } from '../exit.ts';
 import { printHint, writeJson } from './output.ts';
 import { defaultOwner, modeOf, noticeLine, openClient, type ServiceFlags } from './service.ts';
 import { quoted, showDuration } from './text.ts';
@@ -29,7 +29,8 @@ const INPUT_MS_MAX = 5_000;
 export async function acquire(name: string, flags: AcquireFlags): Promise<void> {
   const owner = flags.owner ?? defaultOwner();
   const mode = modeOf(flags);
-  const lock = await openClient(flags).acquire(name, {
+  const client = openClient(flags);
+  const lock = await client.acquire(name, {
     ttlMs: flags.ttl,
     waitMs: flags.wait,
     mode,
@@ -40,22 +41,26 @@ export async function acquire(name: string, flags: AcquireFlags): Promise<void> 
   });
   const { lockToken, fencingToken } = lock;
   const expiresInMs = Math.floor(lock.remainingMs());
-  if (flags.json) {
-    const limit = flags.limit === undefined ? {} : { limit: flags.limit };
-    const permits = (flags.permits ?? 1) === 1 ? {} : { permits: flags.permits };
-    return writeJson({
-      name,
-      lockToken,
-      fencingToken,
-      mode,
-      ...limit,
-      ...permits,
-      owner,
-      ttlMs: flags.ttl,
-      expiresInMs,
-    });
-  }
-  process.stdout.write(`${lockToken}\n`);
+  const limit = flags.limit === undefined ? {} : { limit: flags.limit };
+  const permits = (flags.permits ?? 1) === 1 ? {} : { permits: flags.permits };
+  const result = {
+    name,
+    lockToken,
+    fencingToken,
+    mode,
+    ...limit,
+    ...permits,
+    owner,
+    ttlMs: flags.ttl,
+    expiresInMs,
+  };
+  await deliver(flags.json ? JSON.stringify(result) : lockToken, () =>
+    client.release(name, lockToken).then(
+      () => `${quoted(name)} is released again.`,
+      (error: Error) => `${quoted(name)} may stay held until it expires: ${error.message}`,
+    ),
+  );
+  if (flags.json) return;
   printHint(`${quoted(name)} is yours for ${showDuration(expiresInMs)}, with fencing token ${fencingToken}.`);
   printHint('The line above is the lock token: renew and release read it from HOLDFAST_LOCK_TOKEN.');
 }

@@ -2,6 +2,7 @@
  * Output for people and for programs: a table with colours in a terminal, tab-separated cells otherwise, or
  * JSON.
  */
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { styleText } from 'node:util';
 import { fitted, type Layout } from './fitting.ts';
 import { aligned, printable } from './text.ts';
@@ -48,10 +49,8 @@ export function textOf({ header, rows, layout }: Table): string {
 
 /** Ends the process once everything has been written. */
 export async function exitWith(code: number): Promise<never> {
-  // A reader that has closed the pipe must not turn a failure into a success.
-  process.stdout.prependListener('error', ({ code: cause }: NodeJS.ErrnoException) => {
-    if (cause === 'EPIPE') process.exit(code);
-  });
   await new Promise<void>((resolve) => process.stdout.write('', () => resolve()));
+  // The stream reports an error after it has called back.
+  await nextTurn();
   process.exit(code);
 }

@@ -13,7 +13,7 @@ import {
   readKeysFile,
 } from '../../platform/config/access/keys.ts';
 import { aligned } from '../client/text.ts';
-import { CommandError, Exit } from '../exit.ts';
+import { CommandError, deliver, Exit } from '../exit.ts';
 import { describeTime, timeOf } from '../times.ts';
 import { addEntry, removeEntry } from './key-file.ts';
 
@@ -48,7 +48,7 @@ const RELOAD = 'running services read the file again within seconds, or at once 
 const FLAGS: Readonly<Record<string, string>> = { prefixes: 'prefix', rights: 'right' };
 
 /** @throws CommandError, ConfigError */
-export function createKey(options: CreateOptions, output: Output, now: number): void {
+export async function createKey(options: CreateOptions, output: Output, now: number): Promise<void> {
   const { key, id, hash } = makeKey();
   const { file, principal, namespace, prefix, right, comment, json } = options;
   const expires = options.expires === undefined ? undefined : expiryOf(options.expires, now);
@@ -69,7 +69,10 @@ export function createKey(options: CreateOptions, output: Output, now: number): 
     throw usage('expires', options.expires, 'a time in the future');
   }
   addEntry(file, entry as KeyInput);
-  output.write(json ? JSON.stringify({ id, key }) : key);
+  await deliver(json ? JSON.stringify({ id, key }) : key, () => {
+    removeEntry(file, id);
+    return `The key is removed from ${file} again.`;
+  });
   const until = expires === undefined ? '' : `; it expires at ${describeTime(expires)}`;
   output.say(
     `added key ${id} to ${file}${until}; the file has only its hash, so the key is not shown again; ${RELOAD}`,

@@ -1,4 +1,5 @@
-import { readdirSync, readFileSync } from 'node:fs';
+import { once } from 'node:events';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
@@ -6,7 +7,7 @@ import { useServer } from '../../client/live/server.ts';
 import { HttpClient } from '../../e2e/http.ts';
 import { startHoldfast, temporaryFolder } from '../../../harness/servers/holdfast.ts';
 import { holdfast, type Ran } from '../command.ts';
-import { Started } from './started.ts';
+import { MAIN, Started } from './started.ts';
 
 const live = useServer();
 
@@ -21,6 +22,60 @@ it('a command with a pinned cluster acquires no lock in another one', async () =
   expect([code, stderr]).toEqual([69, expect.stringContaining(`not to cluster ${HOLDFAST_CLUSTER_ID}`)]);
   const { cluster } = (await json('shards', 'status')) as { cluster: string };
   expect(await call(['acquire', 'pinned', '--cluster-id', cluster])).toMatchObject({ code: 0, stderr: '' });
+});
+
+describe('a result that cannot be written', () => {
+  /** @param output a shell's redirection */
+  const toOutput = (output: string, ...args: string[]) =>
+    new Started(
+      live.server.url,
+      ['-c', `exec "$@" ${output}`, 'sh', process.execPath, MAIN, ...args],
+      '/bin/sh',
+    );
+  const hasFullDevice = existsSync('/dev/full');
+  const expectLost = async (started: Started): Promise<void> => {
+    expect(await started.exited).toMatchObject({ code: 74 });
+    expect(started.stderr).toContain('the result could not be written');
+  };
+
+  it.each([[[]], [['--json']]])(
+    'makes acquire %j release a lock that it gets after its reader has gone',
+    async (flags) => {
+      const earlier = await live.client().acquire('unread');
+      const acquiring = toOutput('', 'acquire', 'unread', '--ttl', '1h', '--wait', '5m', ...flags);
+      await once(acquiring.process.stdout!.destroy(), 'close');
+      await earlier.release();
+      await expectLost(acquiring);
+      expect(await live.client().get('unread')).toMatchObject({ held: false });
+    },
+  );
+
+  it
+    .runIf(hasFullDevice)
+    .each(['acquire full', 'get full --json', 'ls --json', 'watch full --json', 'audit schema'])(
+    'fails %s on a full disk',
+    async (line) => {
+      await expectLost(toOutput('>/dev/full', ...line.split(' ')));
+      expect(await live.client().get('full')).toMatchObject({ held: false });
+    },
+  );
+
+  it.runIf(hasFullDevice)('makes keys create remove its key', async () => {
+    const folder = await temporaryFolder();
+    onTestFinished(() => folder.remove());
+    const file = join(folder.path, 'keys.yaml');
+    const creating = toOutput('>/dev/full', 'keys', 'create', '--principal', 'me', '--file', file);
+    await expectLost(creating);
+    expect(readFileSync(file, 'utf8')).not.toContain('hash:');
+  });
+
+  it('lets a command with an effect finish without its reader', async () => {
+    await live.client().acquire('unseen-1', { maxHoldMs: 0 });
+    const releasing = toOutput('', 'force-release', '--prefix', 'unseen-', '--yes', '--reason', 'test');
+    releasing.process.stdout!.destroy();
+    expect(await releasing.exited).toMatchObject({ code: 0 });
+    expect(await live.client().get('unseen-1')).toMatchObject({ held: false });
+  });
 });
 
 describe('a script that holds a lock', () => {

@@ -29,6 +29,8 @@ const RAISABLE: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGHUP'];
  */
 const STOP_MS = 5_000;
 const STOP_POLL_MS = 20;
+/** A supervisor may signal `run` first, and then its children. A signal waits this long before it is forwarded. */
+const SUPERVISOR_MS = 250;
 
 export class Signals {
   private readonly waitController = new AbortController();
@@ -108,7 +110,7 @@ export class Signals {
 
   private readonly receive = (signal: NodeJS.Signals): void => {
     this.received.add(signal);
-    const wasForGroup = this.witness.hasReceived(signal);
+    const wasForGroup = this.witness.hasReceived(signal, this.command === undefined ? 0 : SUPERVISOR_MS);
     if (this.command !== undefined) void wasForGroup.then((was) => this.forward(signal, was));
     else if (this.kept !== undefined) this.kept.push(signal);
     else if (ENDING.includes(signal) && !this.ignored.includes(constants.signals[signal])) {

@@ -2,7 +2,7 @@
  * Detects whether a signal was sent to the whole process group (Ctrl-C, a hangup, `kill %1`) or only to
  * `holdfast run`. The command has already received a signal to the group, and must not get it twice. Node
  * does not report a signal's sender, so a shell waits in the same group and reports the signals that reach
- * it.
+ * it. As a child of `run`, it also gets the signal of a supervisor that signals each process in turn.
  */
 import { createInterface } from 'node:readline';
 import { Assistant } from './assistant.ts';
@@ -24,6 +24,7 @@ done`;
 export class Witness {
   private readonly shell: Assistant;
   private reports: { readonly signal: string; readonly at: number }[] = [];
+  private awaited: { readonly signal: string; settle(hasReceived: boolean): void }[] = [];
   /** One callback for each line that the shell has not echoed yet. */
   private readonly waiting: (() => void)[] = [];
 
@@ -33,17 +34,31 @@ export class Witness {
     createInterface({ input: this.shell.output }).on('line', (line) => {
       if (line === '') return this.waiting.shift()?.();
       this.dropReportsBefore(performance.now() - REPORT_MS);
-      this.reports.push({ signal: line, at: performance.now() });
+      const awaited = this.awaited.find(({ signal }) => signal === line);
+      if (awaited !== undefined) awaited.settle(true);
+      else this.reports.push({ signal: line, at: performance.now() });
     });
   }
 
-  /** Call this once for each signal that this process receives. */
-  async hasReceived(signal: NodeJS.Signals): Promise<boolean> {
+  /**
+   * Call this once for each signal that this process receives.
+   * @param graceMs how much later the signal may reach the shell
+   */
+  async hasReceived(signal: NodeJS.Signals, graceMs = 0): Promise<boolean> {
     this.dropReportsBefore(performance.now() - REPORT_MS);
     await this.synchronize();
     const index = this.reports.findIndex((report) => report.signal === signal);
     if (index >= 0) this.reports.splice(index, 1);
-    return index >= 0;
+    if (index >= 0 || graceMs === 0) return index >= 0;
+    return new Promise((resolve) => {
+      const settle = (hasReceived: boolean): void => {
+        clearTimeout(timer);
+        this.awaited = this.awaited.filter((other) => other.settle !== settle);
+        resolve(hasReceived);
+      };
+      const timer = setTimeout(settle, graceMs, false);
+      this.awaited.push({ signal, settle });
+    });
   }
 
   /** Resolves when the shell has reported all signals so far. It runs its traps before it echoes a line. */
