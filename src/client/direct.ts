@@ -104,6 +104,10 @@ export class DirectConnections implements Connections {
     for (const one of this.#all) one.beginClosing();
   }
 
+  async drain(): Promise<void> {
+    await Promise.all(this.#all.map((one) => one.drain()));
+  }
+
   async finish(): Promise<void> {
     await Promise.all(this.#all.map((one) => one.finish()));
   }

@@ -31,7 +31,7 @@ export class HoldfastError extends Error {
   override name = 'HoldfastError';
   /**
    * The code from the service, such as `bad_request`, or one from the client:
-   * `lock_lost`, `unavailable`, `closed`, `not_recorded`, `unsupported_runtime`.
+   * `lock_lost`, `unavailable`, `closed`, `not_recorded`, `server_too_old`, `unsupported_runtime`.
    */
   readonly code: string;
   /** True if the same call may succeed later. */
@@ -138,12 +138,18 @@ export function errorOf(response: OpResponse, name: string): HoldfastError {
 function defaultMessage(code: string, name: string): string {
   if (code === 'mode_conflict') return `The lock ${quote(name)} is in use in another mode`;
   if (code !== 'mixed_versions') return code;
-  return `${code}: an older process of the service does not support a feature of this request, such as permits or a downgrade`;
+  return `${code}: the service's upgrade is not final yet, and this call needs the new version`;
 }
 
 /** The caller passed a value that the service would reject. */
 export function badRequest(detail: string): HoldfastError {
   return new HoldfastError('bad_request', detail);
+}
+
+/** The client has no fallbacks, because servers are upgraded first. */
+export function tooOld(what: string, url: string): HoldfastError {
+  const message = `The server is too old for ${what}: upgrade ${url} to 0.12.0 or later`;
+  return new HoldfastError('server_too_old', message);
 }
 
 /** The runtime or bundle lacks something that the client needs, so no retry can help. */

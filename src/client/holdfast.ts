@@ -60,7 +60,8 @@ export interface HoldfastOptions {
   /**
    * The only cluster that the client may use: `cluster` in `holdfast shards status --json`. By default it
    * keeps to the first one that it finds, and starts over if its URLs lead only to another for 30 seconds.
-   * It never leaves a cluster on etcd for one with only embedded shards.
+   * It never leaves a cluster on etcd for one with only embedded shards, and takes an embedded one only if
+   * all its URLs lead there.
    */
   readonly clusterId?: string | undefined;
   /** Needed if the service has API keys. Pass a function, sync or async, for access tokens that expire. */
@@ -77,7 +78,8 @@ export interface HoldfastOptions {
   readonly routing?: 'direct' | undefined;
   /**
    * The place that holds this client's locks, such as `eu-west`. The client prefixes lock names with
-   * `@eu-west:`, unless they already begin with `@`. Default: the first place of the service.
+   * `@eu-west:`, unless they already begin with `@`. Leave it out for the first place of the service, whose
+   * names have no prefix.
    */
   readonly place?: string | undefined;
   /** A human-readable label for all locks of this client, at most 256 bytes. */
@@ -310,8 +312,9 @@ export class Holdfast extends Locks implements AsyncDisposable {
   }
 
   /**
-   * Aborts the signals of all held locks and sessions, gives their holders time to release them, releases
-   * the rest, and closes the connection.
+   * Aborts the signals of all held locks and sessions, gives their holders time to release them, and releases
+   * those that are not in use. A lock that is still in use is renewed until its holder releases it, but it
+   * does not keep the process alive.
    */
   close(options?: CloseOptions): Promise<void> {
     // When `close` is used as a listener, its argument is a signal name or an event.

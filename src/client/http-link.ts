@@ -4,8 +4,7 @@
  * can't push events, so a watch polls once per second, and the client notices a lost lock at the next
  * renewal.
  *
- * A batch's response must not wait for a failed shard, so the server is asked to give up on its stragglers. If it
- * is too old for that, late upkeep is resent in separate requests.
+ * A batch's response must not wait for a failed shard, so the server is asked to give up on its stragglers.
  *
  * Only waits and forced releases have their lock's name in the path, which a proxy may change. A read of the
  * same path comes first, and shows which lock the service would act on.
@@ -19,12 +18,11 @@ import { BatchQueue } from './transport/batch-queue.ts';
 import type { Call } from './transport/call.ts';
 import * as Op from './protocol/ops.ts';
 import { MOVE, NO_REQUEST } from './protocol/wire.ts';
-import { type HoldfastError, UnavailableError } from './errors.ts';
+import { type HoldfastError, tooOld, UnavailableError } from './errors.ts';
 import { callHttp, responseOf, type JsonResponse } from './transport/http.ts';
 import {
   CHECKED_NAMES_MAX,
   DELAY_MS,
-  OVERDUE_MS_MIN,
   REQUEST_MS,
   REQUEST_MS_MAX,
   SESSIONS_ALONE_MAX,
@@ -36,7 +34,6 @@ import type { Host } from './transport/host.ts';
 import { changedPathMessage, isPlainName, lockPath, wellFormed } from './transport/lock-path.ts';
 import { Silence } from './transport/silence.ts';
 import { isProblem, jsonOf, rejectionOf } from './transport/socket.ts';
-import { isUpkeep } from './transport/upkeep.ts';
 import type { ClusterReport } from './transport/web-socket.ts';
 import type { Timer } from './timers.ts';
 
@@ -66,8 +63,6 @@ interface Flight {
 
 /** How long a batch's first result waits for the others. After DELAY_MS, the client would resend them all. */
 const STRAGGLER_MS = 1_000;
-/** The most open requests into which late batches are split. Each needs a connection. */
-const SPLIT_REQUESTS_MAX = 512;
 
 const JSON_HEADERS = { 'content-type': 'application/json' };
 const PING: HttpRequest = { method: 'GET', path: '/readyz', field: 'ready' };
@@ -96,6 +91,7 @@ class HttpLink implements Link {
   readonly load: number;
   cluster: string | undefined;
   storage: string | undefined;
+  restore: number | undefined;
   readonly #apiKey: ApiKey | undefined;
   /** Pings reuse this key, so that they don't call an `apiKey` function every second. */
   #lastKey: string | undefined;
@@ -117,10 +113,6 @@ class HttpLink implements Link {
   readonly #checked = new Set<string>();
   /** What a call's probe has found. Another probe would use up the rate limit for which a retry has waited. */
   readonly #probed = new WeakMap<Call, 'unchanged' | 'bad name'>();
-  /** Servers up to 0.8.0 reject `stragglerMs`. */
-  #limitsStragglers = true;
-  /** Servers up to 0.7.0 reject a batch of sessions. */
-  #batchesSessions = true;
   #isOpen = false;
   #isClosed = false;
 
@@ -131,13 +123,14 @@ class HttpLink implements Link {
     this.#apiKey = apiKey;
     this.#events = events;
     this.#request(PING, Infinity, (status, json) => {
-      if (status === 200) events.opened(this);
-      else this.#fail(rejectionOf(url, status, JSON.stringify(json)));
+      if (status !== 200) this.#fail(rejectionOf(url, status, JSON.stringify(json)));
+      else if (this.cluster) events.opened(this);
+      else this.#fail(tooOld('this client (or a proxy drops the header Holdfast-Cluster)', url));
     });
   }
 
   send(calls: readonly Call[]): void {
-    const batchesSessions = this.#batchesSessions && calls.filter(isForSession).length > SESSIONS_ALONE_MAX;
+    const batchesSessions = calls.filter(isForSession).length > SESSIONS_ALONE_MAX;
     for (const call of calls) {
       if (isForSession(call) && !batchesSessions) this.#sendToPath(call);
       else if (call.op in BATCHED && call.waitMs === 0) {
@@ -178,54 +171,32 @@ class HttpLink implements Link {
   }
 
   #sendQueued(): void {
-    for (const batch of this.#queue.take()) this.#sendOrSplit(batch);
-  }
-
-  #sendOrSplit(batch: readonly Call[]): void {
-    const rest: Call[] = [];
-    for (const call of batch) {
-      const maySplit = !this.#limitsStragglers && this.#flights.size - this.#alone.size < SPLIT_REQUESTS_MAX;
-      if (maySplit && mayBeHeldUp(call) && this.#queue.isIndependent(call)) this.#sendBatch([call]);
-      else rest.push(call);
-    }
-    if (rest.length > 0) this.#sendBatch(rest);
+    for (const batch of this.#queue.take()) this.#sendBatch(batch);
   }
 
   #sendBatch(batch: readonly Call[]): void {
-    const stragglerMs = this.#limitsStragglers && batch.length > 1 ? STRAGGLER_MS : undefined;
-    const request = batchRequest(batch.map(itemOf), stragglerMs);
+    const request = batchRequest(batch.map(itemOf), batch.length > 1 ? STRAGGLER_MS : undefined);
     this.#request(request, limitMsOf(batch[0]), (status, json) => this.#batchCompleted(batch, status, json));
   }
 
   #batchCompleted(batch: readonly Call[], status: number, json: JsonResponse): void {
     const errors = json.errors ?? [];
-    const isFieldUnknown = errors.some(({ pointer }) => pointer === '/stragglerMs');
-    if (isFieldUnknown) this.#limitsStragglers = false;
-    if (errors.some(({ pointer }) => pointer.endsWith('/op'))) this.#batchesSessions = false;
     const wrong = new Map(errors.map(({ pointer, detail }) => [Number(pointer.split('/')[2]), detail]));
     // One invalid op fails the whole batch. The other ops are sent again, before later calls.
     const isItemWrong = batch.some((_, i) => wrong.has(i));
     const again: Call[] = [];
     for (const [i, call] of batch.entries()) {
-      // A server that batches no sessions takes their upkeep for new work, and applies the rate limit first.
-      const needsPath = isForSession(call) && (status === 400 || (status === 429 && isUpkeep(call)));
-      if (this.#batched.has(call) && (isFieldUnknown || (isItemWrong && !wrong.has(i) && !needsPath))) {
+      if (this.#batched.has(call) && isItemWrong && !wrong.has(i)) {
         again.push(call);
         continue;
       }
       this.#queue.completed(call);
       if (!this.#batched.delete(call)) continue;
       const result = json.results ? (json.results[i] ?? { ...LOST, status: 504 }) : { ...json, status };
-      if (needsPath) this.#sendToPath(call);
-      else
-        this.#respond(
-          call.id,
-          result.status ?? 0,
-          wrong.has(i) ? { ...json, detail: wrong.get(i)! } : result,
-        );
+      this.#respond(call.id, result.status ?? 0, wrong.has(i) ? { ...json, detail: wrong.get(i)! } : result);
     }
     if (this.#isClosed) return;
-    this.#sendOrSplit(again);
+    if (again.length > 0) this.#sendBatch(again);
     this.#sendQueued();
   }
 
@@ -359,8 +330,8 @@ class HttpLink implements Link {
     const { method, path, body, field } = request;
     if (request !== PING || !this.#lastKey) this.#lastKey = await currentKey(this.#apiKey);
     const content = body === undefined ? {} : { headers: JSON_HEADERS, body: JSON.stringify(body) };
-    // Each request may reach another process. A browser could not send the header to an older server.
-    const server = { url, apiKey: this.#lastKey, clusterId: this.cluster };
+    // Each request may reach another process.
+    const server = { url, apiKey: this.#lastKey, clusterId: this.cluster, restore: this.restore };
     const { status, text, asksToMove, ...report } = await callHttp(
       server,
       path,
@@ -377,14 +348,15 @@ class HttpLink implements Link {
     return [status, json];
   }
 
-  /** During an upgrade, the responses from behind one balancer come with and without a cluster, in any order. */
-  #checkCluster({ cluster, storage }: ClusterReport): void {
+  #checkCluster(report: ClusterReport): void {
+    const { cluster } = report;
     if (!cluster) return;
     if (cluster !== (this.cluster ??= cluster))
       throw new UnavailableError(`${this.url} leads to cluster ${cluster} now`);
-    this.storage = storage;
-    const mismatch = this.#isOpen && this.#events.identified(this);
+    const mismatch = this.#isOpen && this.#events.reported(report);
     if (mismatch) throw mismatch;
+    this.storage = report.storage;
+    this.restore = report.restore;
   }
 
   #add(flight: Flight, limitMs: number): void {
@@ -419,12 +391,6 @@ function limitMsOf({ waitMs, sends, rejection }: Call): number {
 
 function isForSession({ op }: Call): boolean {
   return op === Op.sessionOpen || op === Op.sessionKeepAlive || op === Op.sessionEnd;
-}
-
-/** Whether this is urgent, and was resent because it is late. More requests would not help an overloaded server. */
-function mayBeHeldUp(call: Call): boolean {
-  const isLate = call.sentAt - call.firstSentAt >= OVERDUE_MS_MIN && call.rejection?.code !== 'overloaded';
-  return isLate && (isUpkeep(call) || isForSession(call));
 }
 
 function batchRequest(ops: readonly object[], stragglerMs?: number): HttpRequest {

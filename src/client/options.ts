@@ -156,7 +156,7 @@ export function paramsOf(options: AcquireOptions, defaults: Params): Params {
       params.permits,
     );
   }
-  // The default is not sent, because older services don't know the option.
+  // The default is not sent, which spares the request its extension.
   if (params.permits === 1) params.permits = 0;
   return params;
 }

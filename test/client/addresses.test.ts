@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { http } from '../../src/client/http-link.ts';
 import { Holdfast, type HoldfastOptions, type Lock } from '../../src/client/index.ts';
-import { START_OVER_MS } from '../../src/client/limits.ts';
+import { MEASURE_MS, START_OVER_MS } from '../../src/client/limits.ts';
 import { Machine } from './model-machine.ts';
 import { ModelServer } from './model-server.ts';
 import { ModelService } from './model-service.ts';
@@ -35,7 +35,7 @@ class Scene {
   }
 
   /** Puts a new process behind an address. */
-  install(index: number, cluster: string, storage?: string): ModelServer {
+  install(index: number, cluster: string, storage = 'etcd'): ModelServer {
     const server = Object.assign(new ModelServer(this.services[cluster]), { cluster, storage });
     this.byHost.get(`s${index}`)?.kill();
     this.byHost.set(`s${index}`, server);
@@ -114,8 +114,6 @@ describe.each(Object.entries(TRANSPORTS))('over %s', (_, transport) => {
 
   test.each([
     ['etcd', 'embedded', false],
-    ['etcd', undefined, false],
-    [undefined, 'embedded', false],
     ['etcd', 'etcd', true],
     ['embedded', 'etcd', true],
   ])('from storage %s to %s, a client starts over: %s', async (from, to, startsOver) => {
@@ -183,25 +181,78 @@ describe.each(Object.entries(TRANSPORTS))('over %s', (_, transport) => {
     expect(lock.signal.aborted).toBe(false);
   });
 
-  test('a pinned client never uses another cluster, but accepts an older server with a warning', async () => {
+  test('a pinned client never uses another cluster', async () => {
     const scene = new Scene([OTHER], { transport, clusterId: OWN, timeoutMs: 45_000 });
     await expect(scene.acquire('a', 30_000)).rejects.toThrow(
       `leads to cluster ${OTHER}, not to cluster ${OWN}`,
     );
     expect(scene.servers[0].requests).toBe(0);
-    scene.install(0, OWN).cluster = undefined;
-    await scene.acquire('a', 30_000);
-    expect(scene.machine.warnings.at(-1)).toContain('does not report its cluster');
   });
 
-  test('a lock outlasts a rollback and an upgrade of its server', async () => {
-    const scene = new Scene([OWN], { transport });
-    const lock = await scene.acquire('a', 10_000);
-    for (const cluster of [undefined, OWN]) {
-      scene.install(0, OWN).cluster = cluster;
-      await scene.pass(15_000);
-    }
-    expect([lock.signal.aborted, scene.machine.warnings]).toEqual([false, []]);
+  test.each(SEEDS)(
+    'a stray server is not taken while another address is slow or down (seed %i)',
+    async (seed) => {
+      const scene = new Scene([OTHER, OWN], { transport }, seed);
+      const stray = scene.install(0, OTHER, 'embedded');
+      scene.servers[1].kill();
+      const problem = /stray server.*clusterId/;
+      await expect(scene.acquire('a', 30_000)).rejects.toThrow(problem);
+      await expect(scene.listedCluster()).rejects.toThrow();
+      const acquiring = scene.holdfast.acquire('a', { waitMs: Infinity });
+      await scene.pass(2 * START_OVER_MS);
+      expect(scene.machine.warnings.join()).toMatch(problem);
+      scene.install(1, OWN);
+      expect((await settled(scene.world, acquiring)).lockToken).toBe(scene.services[OWN].holderOf('a'));
+      expect(stray.requests).toBe(0);
+    },
+  );
+
+  test('an embedded cluster is taken, also as a successor, once all addresses lead to it', async () => {
+    const scene = new Scene([OWN, OWN], { transport });
+    for (const i of [0, 1]) scene.install(i, OWN, 'embedded');
+    const lock = await scene.acquire('a', 600_000);
+    void scene.holdfast.acquire('a', { waitMs: Infinity });
+    scene.servers[0].kill();
+    const stray = scene.install(1, OTHER, 'embedded');
+    await scene.pass(4 * START_OVER_MS);
+    expect([lock.signal.aborted, stray.requests]).toEqual([false, 0]);
+    scene.install(0, OTHER, 'embedded');
+    await scene.pass(2 * START_OVER_MS);
+    expect(scene.services[OTHER].holderOf('a')).toBeDefined();
+  });
+
+  test('a cluster on etcd is taken at once, even if an address is silent', async () => {
+    const scene = new Scene([OWN, OWN], { transport });
+    scene.servers[0].accept = () => ({ received() {}, closed() {} });
+    scene.servers[0].serve = () => () => {};
+    await settled(scene.world, scene.holdfast.acquire('a'), 300);
+  });
+
+  test.each([undefined, OWN])(
+    'a client leaves a server that a restore has replaced, for ever (pin %s)',
+    async (clusterId) => {
+      const scene = new Scene([OWN, OWN], { transport, clusterId });
+      for (const i of [0, 1]) scene.install(i, OWN, 'embedded');
+      await settled(scene.world, scene.holdfast.get('a'));
+      scene.servers[0].kill();
+      scene.install(1, OWN, 'embedded').restore = 1;
+      await scene.acquire('a', 600_000);
+      const old = scene.install(0, OWN, 'embedded');
+      scene.servers[1].kill();
+      void scene.holdfast.acquire('b', { waitMs: Infinity });
+      await scene.pass(4 * START_OVER_MS);
+      expect(old.requests).toBe(0);
+      expect(scene.machine.warnings.join()).toContain('http://s0 leads to an older copy');
+    },
+  );
+
+  test('a client that finds a restored server leaves the one in use', async () => {
+    const scene = new Scene([OWN, OWN], { transport, clusterId: OWN });
+    scene.servers[1].kill();
+    await scene.acquire('a', 600_000);
+    const restored = Object.assign(scene.install(1, OWN), { restore: 1 });
+    await scene.pass(2 * MEASURE_MS);
+    expect(restored.requests).toBeGreaterThan(0);
   });
 
   describe.each(['holds', 'moving', 'overloaded', 'internal'] as const)('a process that %s', (fault) => {
@@ -227,25 +278,12 @@ describe.each(Object.entries(TRANSPORTS))('over %s', (_, transport) => {
   });
 });
 
-describe('over HTTP, behind a balancer that alternates between an older and a newer process', () => {
-  function alternate(server: ModelServer, cluster: string): void {
-    server.onHttpRequest = () => (server.cluster = server.cluster ? undefined : cluster);
-  }
-
-  test('no request is sent twice, and the client learns its cluster', async () => {
-    const scene = new Scene([OWN], { transport: http });
-    alternate(scene.servers[0], OWN);
-    for (const name of ['a', 'b', 'c']) await scene.acquire(name, 600_000);
-    expect(scene.servers[0].requests).toBe(3);
-    scene.install(0, OTHER);
-    await expect(scene.acquire('d', 30_000)).rejects.toThrow(`not to cluster ${OWN}`);
-  });
-
-  test('the grant of a newer process from another cluster is not used', async () => {
-    const scene = new Scene([OTHER], { transport: http, clusterId: OWN });
-    alternate(scene.servers[0], OTHER);
-    await expect(scene.acquire('a', 30_000)).rejects.toThrow(`not to cluster ${OWN}`);
-  });
+test('over HTTP, the grant of a replaced server behind the same balancer is not used', async () => {
+  const scene = new Scene([OWN], { transport: http });
+  scene.servers[0].restore = 1;
+  await scene.acquire('a', 600_000);
+  scene.servers[0].restore = 0;
+  await expect(scene.acquire('b', 30_000)).rejects.toThrow('older copy');
 });
 
 test.each([['A'.repeat(16)], [''], [5]])('the clusterId %j is rejected', (clusterId) => {

@@ -44,17 +44,14 @@ export class ModelServer {
   isUp = true;
   /** While it is set, a proxy in front of the server responds with this to everything. */
   proxyResponse: HttpResponse | undefined;
-  /** Undefined for a version that does not name its cluster. */
-  cluster: string | undefined;
-  storage: string | undefined;
-  /** For a balancer: called before each HTTP request. */
-  onHttpRequest: () => void = () => {};
+  cluster = 'a'.repeat(16);
+  storage = 'etcd';
+  restore = 0;
   /** While it is set, this process responds to pings, but holds all other requests or rejects them. */
   fault: ErrorCode | 'holds' | undefined;
   /** The requests that have reached this process, except pings. */
   requests = 0;
   accepts: (apiKey: string | undefined) => boolean = () => true;
-  protected hasSentOnce = false;
   private readonly service: ModelService;
   /** Each key is a function that breaks a connection; its value is true for a WebSocket. */
   private readonly connections = new Map<() => void, boolean>();
@@ -100,7 +97,7 @@ export class ModelServer {
     };
     return {
       received: (frame) => {
-        if (this.connections.has(close)) forEachOp(frame, this.hasSentOnce, receive);
+        if (this.connections.has(close)) forEachOp(frame, receive);
       },
       closed: () => {
         this.connections.delete(close);
@@ -117,10 +114,9 @@ export class ModelServer {
     close: () => void,
   ): () => void {
     this.connections.set(close, false);
-    this.onHttpRequest();
-    const { cluster, storage } = this;
+    const { cluster, storage, restore } = this;
     const respond = (response: HttpResponse): unknown =>
-      this.connections.delete(close) && send({ ...response, cluster, storage });
+      this.connections.delete(close) && send({ ...response, cluster, storage, restore });
     const withdraw = this.route(path, init, respond);
     return () => {
       this.connections.delete(close);
@@ -144,7 +140,7 @@ export class ModelServer {
       string,
       string | undefined
     >;
-    if (expected && this.cluster && expected !== this.cluster)
+    if (expected && expected !== this.cluster)
       return send(httpResponseOf({ status: 421, code: 'wrong_cluster' }));
     if (path === '/readyz') return send(this.proxyResponse ?? { status: 200, text: '{"ready":true}' });
     const rejection = this.rejectionOf(authorization?.slice('Bearer '.length));
@@ -171,13 +167,13 @@ export class ModelServer {
 }
 
 /** Copies the op, because the parser reuses its memory for the next one. */
-function forEachOp(frame: Uint8Array, hasSentOnce: boolean, receive: (op: Op) => void): void {
+function forEachOp(frame: Uint8Array, receive: (op: Op) => void): void {
   const bytes = Uint8Array.from(frame);
   const view = new DataView(bytes.buffer);
   if (countRequests(view, bytes.length) < 1) throw new Error('not a frame of requests');
   for (let at = 0; at < bytes.length; at += view.getUint16(at, true)) {
     const op = new Op();
-    const wrong = parseRequest(bytes, view, at, op, ANONYMOUS, undefined, hasSentOnce);
+    const wrong = parseRequest(bytes, view, at, op, ANONYMOUS, undefined, true);
     if (wrong !== '') throw new Error(wrong);
     receive(op);
   }
@@ -206,7 +202,7 @@ function retryAfterMsOf(code: ErrorCode): number {
 function frameOf(
   id: number,
   response: MemoryResponse,
-  { cluster, storage = '' }: ClusterReport = {},
+  { cluster, storage = '', restore = 0 }: ClusterReport = {},
 ): Uint8Array {
   const reply = Object.assign(new OpResponse(), { id });
   const code = response.code as ErrorCode | undefined;
@@ -237,7 +233,11 @@ function frameOf(
   }
   const out = new ResponseBytes(new ArrayBuffer(256));
   writeResponse(out, reply);
-  return out.bytes.slice(0, out.length);
+  if (!cluster) return out.bytes.slice(0, out.length);
+  const frame = Buffer.concat([out.bytes.subarray(0, out.length), Buffer.alloc(8)]);
+  frame.writeUInt32LE(frame.length);
+  frame.writeBigUInt64LE(BigInt(restore), out.length);
+  return frame;
 }
 
 function jsonOf(response: MemoryResponse): MemoryResponse {

@@ -202,11 +202,17 @@ export class Tap {
 function greetingOf({ load, region }: Process, pong: Buffer, isBinary: boolean): Buffer {
   if (!isBinary)
     return Buffer.from(String(pong).replace(/"load":\d+/, `"load":${load},"region":"${region}"`));
-  const frame = Buffer.concat([pong, Buffer.from(` ${region}`)]);
-  const queueAt = 13 + frame[12];
+  const queueAt = 13 + pong[12];
+  const detailBytes = pong.readUInt32LE(queueAt + 8);
+  const detailEnd = queueAt + 12 + detailBytes;
+  const frame = Buffer.concat([
+    pong.subarray(0, detailEnd),
+    Buffer.from(` ${region}`),
+    pong.subarray(detailEnd),
+  ]);
   frame.writeUInt32LE(frame.length, 0);
   frame.writeUInt32LE(load, queueAt);
-  frame.writeUInt32LE(frame.length - queueAt - 12, queueAt + 8);
+  frame.writeUInt32LE(detailBytes + 1 + region.length, queueAt + 8);
   return frame;
 }
 

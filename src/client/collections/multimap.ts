@@ -7,6 +7,10 @@ export class Multimap<K, V extends object> {
     return this.#byKey.size;
   }
 
+  has(key: K): boolean {
+    return this.#byKey.has(key);
+  }
+
   keys(): K[] {
     return [...this.#byKey.keys()];
   }

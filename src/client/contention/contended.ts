@@ -1,6 +1,6 @@
 /**
- * Passes `contended` events to the holders that listen for them. An event names only the lock, and an older server
- * sends a copy for each holder. So the events of a frame are counted, and thinned out if many holders listen.
+ * Passes `contended` events to the holders that listen for them. An event names only the lock, and a frame may
+ * have one for each waiter. So the events of a frame are counted, and thinned out if many holders listen.
  */
 import { Multimap } from '../collections/multimap.ts';
 import { FEW_HOLDERS } from '../limits.ts';

@@ -69,7 +69,7 @@ export abstract class Claim implements Kept {
 
   /** Whether it was lost only to a `close`, which still renews it while its holder finishes. */
   get isInGrace(): boolean {
-    return this.#reason === 'closed' && !this.#release && !this.keeper.closing!.isGraceOver;
+    return this.#reason === 'closed' && !this.#release && this.keeper.closing!.covers(this);
   }
 
   get isDetached(): boolean {
@@ -121,25 +121,42 @@ export abstract class Claim implements Kept {
 
   release(keepMs = 0, timeoutMs = this.keeper.timeoutMs): Promise<void> {
     if (this.#release) return this.#release;
-    const now = this.keeper.host.now();
-    const isKeptInGrace = keepMs > 0 && this.isInGrace;
-    if (this.leftMs(now) === 0 && !isKeptInGrace) {
-      this.abandon();
-      // The caller need not await a release, and an unhandled rejection would end the process.
-      (this.#release ??= Promise.reject(this.loss)).catch(() => undefined);
-    } else {
-      const call = new Releasing(this, keepMs > 0 ? Op.renew : this.releaseOp, now + timeoutMs);
-      call.ttlMs = keepMs;
-      call.wasAcquireSentOnce = keepMs === 0 && this.wasAcquireSentOnce;
-      this.#release = call.result;
-      if (!isKeptInGrace) this.#end();
-      this.keeper.connection.submit(call);
+    const { keeper } = this;
+    const now = keeper.host.now();
+    const isRecord = keepMs > 0;
+    if (this.leftMs(now) === 0 && !(isRecord && this.isInGrace)) return this.#releaseLost();
+    const call = new Releasing(this, keepMs > 0 ? Op.renew : this.releaseOp, now + timeoutMs);
+    const wasOver = this.isOver;
+    call.ttlMs = keepMs;
+    call.wasAcquireSentOnce = keepMs === 0 && this.wasAcquireSentOnce;
+    this.#release = call.result;
+    if (isRecord) {
+      const settled = (): void => {
+        keeper.recording.delete(this);
+        keeper.closing?.ended(this.token);
+      };
+      keeper.recording.add(this);
+      call.result.then(settled, settled);
     }
-    const { closing } = this.keeper;
-    // Nothing makes up for a keep that fails, so it gets the rest of the grace period.
-    if (isKeptInGrace) void this.#release.catch(() => undefined).then(() => closing!.released(this));
-    else closing?.released(this);
-    return this.#release;
+    if (!wasOver) this.#end();
+    keeper.connection.submit(call);
+    return call.result;
+  }
+
+  #releaseLost(): Promise<void> {
+    // A listener of the loss may have released the lock.
+    if (this.#release) return this.#release;
+    const { closing, connection } = this.keeper;
+    this.abandon();
+    // Once `close` has returned, the holder may end the process right after this call.
+    const result = closing?.isGraceOver
+      ? connection.drain().then(() => Promise.reject(this.loss))
+      : Promise.reject(this.loss);
+    // The caller need not await a release, and an unhandled rejection would end the process.
+    result.catch(() => undefined);
+    this.#release = result;
+    closing?.ended(this.token);
+    return result;
   }
 
   detach(): void {

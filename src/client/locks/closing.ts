@@ -1,22 +1,28 @@
 /**
- * Closes a client without handing on a lock whose work is still stopping.
+ * Closes a client without handing on a lock whose work is still running.
  *
- *   calls fail, signals abort ─► grace: holders release or keep ─► the rest is released or left ─► disconnected
+ *   calls fail, signals abort ─► grace: holders release or keep ─► unused locks are released, `close` returns
+ *     ─► locks in use are renewed until their holders release them ─► disconnected
+ *
+ * After the grace period, nothing here keeps the process alive.
  */
 import { Multimap } from '../collections/multimap.ts';
 import type { LossReason } from '../errors.ts';
 import type { Host } from '../transport/host.ts';
 import { GRACE_MS, TTL_MS } from '../limits.ts';
-import { FinalCall } from '../transport/call.ts';
+import { BackgroundCall, type Call, FinalCall } from '../transport/call.ts';
 import type { Connections } from '../transport/connection.ts';
 
 export interface CloseOptions {
-  /** If false, locks and sessions that their holders don't release expire with their TTL. Default true. */
+  /**
+   * If false, locks and sessions that their holders don't release within the grace period expire with their
+   * TTL, even if they are in use. Default true.
+   */
   readonly release?: boolean | undefined;
   /**
-   * How long holders have to stop their work and release, after their signals have aborted: 0–86,400,000
-   * ms. By default, a lock gets 2,000 ms if it is inside `using` or its holder has ever checked for a
-   * loss. With `release: false` the default is 0.
+   * How long `close` waits for holders to stop their work and release, after their signals have aborted:
+   * 0–86,400,000 ms. By default it waits 2,000 ms, and only for locks that are in use: those inside `using` or
+   * `once`, and those whose holder has ever checked for a loss. With `release: false` the default is 0.
    */
   readonly graceMs?: number | undefined;
 }
@@ -43,48 +49,124 @@ export class Closing {
   isGraceOver = false;
   readonly #host: Host;
   readonly #connection: Connections;
-  /** The locks whose holders have yet to release them, by the claims that renew them. */
+  /** The locks whose holders have yet to release them, by the claims that renew them and by their own tokens. */
   readonly #awaited = new Multimap<Closable['renewer'], Closable>();
-  #endGrace: (() => void) | undefined;
+  readonly #byToken = new Map<string, Closable>();
+  /** Called when no lock is awaited any more. */
+  #emptied: (() => void) | undefined;
   #stopRenewing: (() => void) | undefined;
 
-  /** The caller must signal the loss of `held` in the same turn. */
-  constructor(host: Host, connection: Connections, held: readonly Closable[], options: CloseOptions) {
+  /**
+   * The caller must signal the loss of `held` in the same turn.
+   * @param recording the claims whose keep or success is on its way to the service
+   */
+  constructor(
+    host: Host,
+    connection: Connections,
+    held: readonly Closable[],
+    recording: ReadonlySet<Closable>,
+    options: CloseOptions,
+  ) {
     this.#host = host;
     this.#connection = connection;
-    this.done = Promise.resolve().then(() => this.#run(held, options));
+    this.done = Promise.resolve().then(() => this.#run(held, recording, options));
   }
 
-  released(lock: Closable): void {
-    this.#awaited.delete(lock.renewer, lock);
-    if (this.#awaited.size === 0) this.#endGrace?.();
+  /** Whether the service still holds the lock for its holder, as far as the client knows. */
+  covers(lock: Closable): boolean {
+    return !this.isGraceOver || this.#byToken.has(lock.token);
   }
 
-  async #run(held: readonly Closable[], { release, graceMs }: CloseOptions): Promise<void> {
-    const waitMs = graceMs ?? (release === false ? 0 : GRACE_MS);
-    for (const lock of held)
-      if (!lock.isReleased && (graceMs || lock.isInUse)) this.#awaited.add(lock.renewer, lock);
-    if (waitMs > 0 && this.#awaited.size > 0) {
-      const timer = (this.#host.afterGrace ?? this.#host.after)(waitMs, () => this.#endGrace?.());
-      this.#renew();
-      await new Promise<void>((resolve) => (this.#endGrace = resolve));
-      timer.cancel();
-      this.#stopRenewing?.();
+  /** The holder or the service has ended the claim or session with this token. */
+  ended(token: string): void {
+    const lock = this.#byToken.get(token);
+    if (!lock) return;
+    const { renewer } = lock;
+    if (lock === renewer) this.#drop(renewer);
+    else {
+      this.#byToken.delete(token);
+      this.#awaited.delete(renewer, lock);
+      // A session that only served its locks ends with the last one.
+      if (!this.#awaited.has(renewer)) {
+        this.#byToken.delete(renewer.token);
+        if (this.isGraceOver) void renewer.release();
+      }
     }
-    this.isGraceOver = true;
-    if (release !== false) for (const lock of held) if (!lock.needsNoRelease) void lock.release();
-    await this.#connection.finish();
+    if (this.#awaited.size === 0) this.#emptied?.();
   }
 
-  /** A TTL may be shorter than the grace. Responses are ignored, because the locks are lost already. */
+  async #run(
+    held: readonly Closable[],
+    recording: ReadonlySet<Closable>,
+    { release, graceMs }: CloseOptions,
+  ): Promise<void> {
+    const waitMs = graceMs ?? (release === false ? 0 : GRACE_MS);
+    const awaitOnly = (isAwaited: (lock: Closable) => boolean): void => {
+      for (const renewer of this.#awaited.keys()) this.#drop(renewer);
+      for (const lock of [...held.filter((one) => !one.isReleased && isAwaited(one)), ...recording])
+        this.#await(lock);
+    };
+    awaitOnly((lock) => lock.isInUse || Boolean(graceMs));
+    if (waitMs > 0) await this.#grace(waitMs);
+    // Work may watch only its session's signal.
+    awaitOnly(({ isInUse, renewer }) => isInUse || (renewer.isInUse && !renewer.isReleased));
+    this.isGraceOver = true;
+    if (release === false) for (const renewer of this.#awaited.keys()) this.#drop(renewer);
+    else for (const lock of held) if (this.#isLeftOver(lock)) void lock.release();
+    if (this.#awaited.size === 0) return this.#connection.finish();
+    this.#emptied = () => {
+      this.#stopRenewing?.();
+      void this.#connection.finish();
+    };
+    const drained = this.#connection.drain();
+    this.#renew();
+    return drained;
+  }
+
+  async #grace(waitMs: number): Promise<void> {
+    if (this.#awaited.size === 0) return;
+    const timer = (this.#host.afterGrace ?? this.#host.after)(waitMs, () => this.#emptied?.());
+    this.#renew();
+    await new Promise<void>((resolve) => (this.#emptied = resolve));
+    timer.cancel();
+    this.#stopRenewing?.();
+  }
+
+  #isLeftOver(lock: Closable): boolean {
+    return !this.covers(lock) && (!lock.needsNoRelease || this.covers(lock.renewer));
+  }
+
+  #await(lock: Closable): void {
+    this.#awaited.add(lock.renewer, lock);
+    this.#byToken.set(lock.renewer.token, lock.renewer).set(lock.token, lock);
+  }
+
+  #drop(renewer: Closable['renewer']): void {
+    this.#byToken.delete(renewer.token);
+    for (const lock of this.#awaited.get(renewer)) {
+      this.#byToken.delete(lock.token);
+      this.#awaited.delete(renewer, lock);
+    }
+  }
+
+  /** The holders count their locks as lost already, so a response matters only if it says that a claim is gone. */
   #renew(): void {
     this.#stopRenewing?.();
-    const renewed = this.#awaited.keys().filter((renewer) => renewer.renewsItself);
+    const renewed = this.#awaited
+      .keys()
+      .filter(({ renewsItself, isReleased }) => renewsItself && !isReleased);
     const ttlMs = renewed.reduce((least, renewer) => Math.min(least, renewer.trustedTtlMs), TTL_MS);
     const giveUpAt = this.#host.now() + ttlMs;
-    const calls = renewed.map(({ renewOp, name, token }) => new FinalCall(renewOp, name, token, giveUpAt));
-    for (const call of calls) this.#connection.submit(call);
+    const calls = renewed.map((renewer): Call => {
+      const { renewOp, name, token } = renewer;
+      const call = new (this.isGraceOver ? BackgroundCall : FinalCall)(renewOp, name, token, giveUpAt);
+      call.responded = ({ status }) =>
+        status === 410 && this.isGraceOver && !renewer.isReleased && this.ended(token);
+      this.#connection.submit(call);
+      return call;
+    });
     const timer = this.#host.after(ttlMs / 3, () => this.#renew());
+    timer.unref?.();
     this.#stopRenewing = () => {
       timer.cancel();
       for (const call of calls) this.#connection.forget(call);

@@ -69,7 +69,6 @@ export class HeldLock implements Lock {
     if (claim instanceof BoundClaim) throw sessionBound();
     claim.detach();
     const pendingTtlMs = claim.keeper.pendingTtls.shortestMs(lockToken);
-    // Clients up to 0.3.0 ignore `pendingTtlMs`, so `ttlMs` is limited too.
     const ttlMs = claim.renewer.trustedTtlMs;
     return { name, lockToken, fencingToken, ttlMs, ...(pendingTtlMs < Infinity && { pendingTtlMs }) };
   }

@@ -49,6 +49,8 @@ export class Keeper implements ConnectionEvents {
   /** Whether the transport delivers events. */
   hasEvents = false;
   closing: Closing | undefined;
+  /** The released claims whose keep or success has no response yet. Nothing makes up for its failure. */
+  readonly recording = new Set<Closable>();
   /** `@eu-west:`, or empty. */
   readonly #prefix: string;
   readonly #schedule = new Heap<Kept>();
@@ -130,6 +132,7 @@ export class Keeper implements ConnectionEvents {
     }
     const reason = LOSSES[status - EXPIRED];
     if (!reason) return;
+    if (this.closing?.isGraceOver) this.closing.ended(token);
     // Only a forced release ends a lock without its session.
     for (const claim of this.byToken.get(token)) (reason === 'forced' ? claim : claim.renewer).lose(reason);
   }
@@ -140,7 +143,7 @@ export class Keeper implements ConnectionEvents {
     // Sessions come last, so that their locks are lost as `closed` too.
     const held = this.byToken.all().reverse();
     // Set before any listener runs, because it may call the client again.
-    this.closing = new Closing(this.host, this.connection, held, options);
+    this.closing = new Closing(this.host, this.connection, held, this.recording, options);
     this.connection.beginClosing();
     for (const claim of held) claim.lose('closed');
     this.#arm();

@@ -72,6 +72,8 @@ export class OpResponse {
   detail = '';
   /** In events: the lock token of the claim. For a ping: the id of the cluster. */
   token = '';
+  /** For a ping: see `ClusterReport`. */
+  restore: number | undefined;
   /**
    * The id under which the service logged its failure. Empty if the service did not fail or the id is
    * unknown.

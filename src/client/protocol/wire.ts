@@ -3,8 +3,10 @@
  * bundlers can inline them.
  */
 
+/** The client offers the first protocol only to recognize a server that is too old, which selects it. */
+export const FIRST_PROTOCOL = 'holdfast.v1.bin';
 /** The subprotocols that the client offers, the preferred one first. */
-export const PROTOCOLS = ['holdfast.v1.3.bin', 'holdfast.v1.2.bin', 'holdfast.v1.1.bin', 'holdfast.v1.bin'];
+export const PROTOCOLS = ['holdfast.v1.3.bin', FIRST_PROTOCOL];
 /** Offered before them for direct routing: v1.3 with the event ROUTES. */
 export const ROUTED_PROTOCOL = 'holdfast.v1.3.routed.bin';
 
@@ -30,7 +32,7 @@ export const ROUTES = 107;
 export const HAS_OPTIONAL = 2;
 /** Subscribes this socket to the events that the claim is lost or contended. */
 export const WANTS_EVENTS = 4;
-/** In a release: no copy of the claim's acquire can still arrive. Only since v1.1. */
+/** In a release: no copy of the claim's acquire can still arrive. */
 export const SENT_ONCE = 16;
 
 /**

@@ -75,6 +75,8 @@ interface Packet {
 
 class FakeLink implements Link {
   readonly url: string;
+  readonly cluster = '0'.repeat(16);
+  readonly restore = 0;
   readonly #network: FakeNetwork;
   readonly #events: LinkEvents;
   /** What is in transit in either direction, oldest first. */

@@ -115,10 +115,12 @@ export class FakeService implements AsyncDisposable {
     this.#scheduler.flush();
   }
 
-  /** Ends any outage and closes all clients, without waiting for holders. */
+  /** Ends any outage, closes all clients, and ends all locks, without waiting for holders. */
   async close(): Promise<void> {
     this.endOutage();
     await Promise.all([...this.#networks.keys()].map((client) => client.close({ graceMs: 0 })));
+    // A closed client would go on renewing the locks that a test has left in use.
+    await Promise.all(this.#service.heldLocks().map(({ name }) => this.expire(name)));
   }
 
   [Symbol.asyncDispose](): Promise<void> {

@@ -10,7 +10,6 @@ import { TTL_MS, WAITERS_MAX } from '../limits.ts';
 import * as Op from '../protocol/ops.ts';
 import { MODES } from '../protocol/response.ts';
 import { EXPIRED, FORCED, SESSION_ENDED } from '../protocol/wire.ts';
-import type { Params } from '../transport/call.ts';
 import { type Claim, type Expiry, leftMsOf, MemoryLock, type Waiter } from './memory-lock.ts';
 import { isOnSession, type MemoryRequest, type MemoryResponse, rejection, type Respond } from './messages.ts';
 
@@ -67,8 +66,6 @@ export class MemoryService {
 
   /** Returns a function that withdraws the request, if it is a wait or a watch. */
   handle(request: MemoryRequest, respond: Respond): (() => void) | void {
-    // The tests of 0.10.0 run against this version (test/ci/previous-release), and use the former name.
-    if ('terms' in request) request = { ...request, params: request.terms as Params };
     if (isOnSession(request.op)) return respond(this.#handleSession(request));
     const lock = this.lock(request.name);
     switch (request.op) {

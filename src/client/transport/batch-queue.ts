@@ -44,11 +44,6 @@ export class BatchQueue {
     return [...upkeep, ...work];
   }
 
-  /** Whether this call can leave its batch without changing any order. */
-  isIndependent(call: Call): boolean {
-    return this.#lines.get(keyOf(call))?.sent === 1;
-  }
-
   completed(call: Call): void {
     const line = this.#lines.get(keyOf(call));
     if (line && --line.sent === 0) this.#ready.set(keyOf(call), line);

@@ -31,9 +31,6 @@ export const PLAIN_PARAMS: Params = {
   reason: '',
 };
 
-/** @deprecated Only for the tests of 0.10.0, which run against this version (test/ci/previous-release). */
-export const PLAIN_TERMS = PLAIN_PARAMS;
-
 let calls = 0;
 
 export class Call {

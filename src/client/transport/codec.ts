@@ -1,9 +1,9 @@
 /**
- * The client's side of the binary protocol `holdfast.v1.bin`. Integers are little-endian, and strings
+ * The client's side of the binary protocol `holdfast.v1.3.bin`. Integers are little-endian, and strings
  * are UTF-8. A frame contains consecutive requests or responses, without padding.
  *
  *   request := size:u16 op:u8 flags:u8 id:u32 body          the bodies: BODIES
- *   response := size:u32 id:u32 status:u16 code:u8 sections:u8 section* permits:u16*
+ *   response := size:u32 id:u32 status:u16 code:u8 sections:u8 section* trailer
  */
 import { INTEGER_OPTIONS } from '../acquire-options.ts';
 import { type OpResponse, type Holder, MODES } from '../protocol/response.ts';
@@ -37,8 +37,8 @@ function has(fields: number, field: number): boolean {
   return (fields & field & 0xff) !== 0;
 }
 
-/** Appends the request for this call. `knowsSentOnce`: the server has selected v1.1 or later. */
-export function writeCall(out: Writer, call: Call, knowsSentOnce = false): void {
+/** Appends the request for this call. */
+export function writeCall(out: Writer, call: Call): void {
   const { params, op } = call;
   const start = out.length;
   let fields = BODIES[op];
@@ -47,7 +47,7 @@ export function writeCall(out: Writer, call: Call, knowsSentOnce = false): void 
     fields += Wire.OPTIONAL;
     flags |= Wire.HAS_OPTIONAL;
   }
-  if (knowsSentOnce && call.wasAcquireSentOnce) flags |= Wire.SENT_ONCE;
+  if (call.wasAcquireSentOnce) flags |= Wire.SENT_ONCE;
   writeBody(out, call, fields);
   const { view } = out;
   view.setUint16(start, out.length - start, true);
@@ -105,7 +105,7 @@ export function readResponses(frame: Uint8Array, response: OpResponse, take: (id
     response.code = wire === 0 ? '' : codeOf(wire, response.status);
     const sections = reader.u8();
     readSections(reader, response, sections);
-    if (reader.at < next) readPermits(reader, response, sections, next);
+    if (reader.at < next) readTrailer(reader, response, sections, next);
     take(id);
   }
 }
@@ -141,6 +141,12 @@ function readDelay(reader: Reader, response: OpResponse): void {
   const delayEndsInMs = reader.u32();
   reader.at = end;
   if (delayEndsInMs > 0) response.state = { ...response.state!, delayEndsInMs };
+}
+
+/** The sections tell what follows them: permits after holders, and the restore after the cluster's id in a ping. */
+function readTrailer(reader: Reader, response: OpResponse, sections: number, end: number): void {
+  if (sections & (Wire.HOLDER | Wire.STATE)) readPermits(reader, response, sections, end);
+  else if (sections & Wire.LOCK_TOKEN && reader.at + 8 <= end) response.restore = reader.u64();
 }
 
 /** Reads the permits that follow the last section if a holder has more than one. */

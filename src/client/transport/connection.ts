@@ -9,7 +9,7 @@
  *                  └─rejected─► idle: every open call fails
  *   only background calls are open ─► resting: the process may exit ─► dialing
  *   no lock or call for IDLE_MS ─► idle
- *   any ─close─► closing: only releases go on ─► closed
+ *   any ─close─► closing: only releases and the renewals of locks in use go on ─► closed
  */
 import type { OpResponse } from '../protocol/response.ts';
 import { BackgroundCall, type Call, FinalCall, isThrottled, isUnconfirmed } from './call.ts';
@@ -79,6 +79,7 @@ export type Connections = Pick<
   | 'timeoutOf'
   | 'flush'
   | 'beginClosing'
+  | 'drain'
   | 'finish'
 > &
   Pick<ConnectionEvents, 'count'>;
@@ -125,6 +126,7 @@ export class Connection {
   #isClosing = false;
   /** Set while a closing connection waits for its last calls. */
   #callEnded: (() => void) | undefined;
+  #draining: Promise<void> | undefined;
   #isClosed = false;
 
   constructor(host: Host, settings: ConnectionSettings, events: ConnectionEvents) {
@@ -154,7 +156,10 @@ export class Connection {
    * pause, the call is deferred until `resume`, but can fail like any other.
    */
   submit(call: Call, pauseMs = 0): void {
-    if (this.#isClosed || (this.#isClosing && !isRelease(call))) {
+    if (
+      this.#isClosed ||
+      (this.#isClosing && !isRelease(call) && !(call instanceof BackgroundCall && isRenewal(call)))
+    ) {
       this.#host.atTurnEnd(() => call.failed(closedError()));
       return;
     }
@@ -210,7 +215,7 @@ export class Connection {
 
   /** Builds the timeout error for a call, including the most recent failure that the client saw. */
   timeoutOf({ rejection }: Call): HoldfastError {
-    const trouble = this.#dialer.error;
+    const trouble = this.#trouble;
     const what = trouble?.message ?? 'No response came in time';
     const message = rejection ? `${what}; the last response was ${rejection.message}` : what;
     const error = new UnavailableError(message, trouble?.cause ?? rejection);
@@ -224,16 +229,22 @@ export class Connection {
     for (const call of this.#open.all()) if (!isRelease(call)) this.fail(call, closedError());
   }
 
-  /** Closes when the releases have their responses, or after a short time. */
+  /** Resolves when the open calls have their responses, or after a short time. */
+  drain(): Promise<void> {
+    if (this.#open.size === 0) return Promise.resolve();
+    return (this.#draining ??= new Promise((resolve) => {
+      const end = (): void => {
+        timer.cancel();
+        this.#draining = this.#callEnded = undefined;
+        resolve();
+      };
+      const timer = this.#host.after(FINISH_MS, end);
+      this.#callEnded = () => this.#open.size === 0 && end();
+    }));
+  }
+
   async finish(): Promise<void> {
-    let isLate = false;
-    const timer = this.#host.after(FINISH_MS, () => {
-      isLate = true;
-      this.#callEnded?.();
-    });
-    const isDone = (): boolean => isLate || this.#open.size === 0;
-    while (!isDone()) await new Promise<void>((resolve) => (this.#callEnded = resolve));
-    timer.cancel();
+    await this.drain();
     this.#isClosed = true;
     this.#ticker?.cancel();
     this.#restTimer?.cancel();
@@ -297,6 +308,7 @@ export class Connection {
 
   /** Sends the queued calls without waiting for the end of the turn. */
   flush(): void {
+    this.#leaveIfReplaced();
     const calls = this.#unsent;
     this.#unsent = [];
     if (this.#link) this.#send(calls, this.#link);
@@ -379,6 +391,17 @@ export class Connection {
   }
 
   // ---- the link
+
+  get #trouble(): HoldfastError | undefined {
+    return this.cluster.doubt ?? this.#dialer.error;
+  }
+
+  /** Another address has reported a newer restore since this link was opened. */
+  #leaveIfReplaced(): void {
+    const link = this.#link;
+    if (link && this.cluster.isReplaced(link))
+      this.#disconnected(new UnavailableError(`A restore has replaced ${link.url}`));
+  }
 
   #linked(link: Link): void {
     this.#closeReplaced();
@@ -530,6 +553,7 @@ export class Connection {
     this.#tickLater();
     const now = this.#host.now();
     this.#hangUpIfStale(now);
+    this.#leaveIfReplaced();
     // Calls that time out now count too: their callers may retry, so a slow connect should continue.
     const wasAwaited = this.#open.awaited > 0;
     this.#open.activateDue(now);
@@ -538,7 +562,7 @@ export class Connection {
     this.#newSessions.tick(now);
     const isExpecting = this.#open.size > 0;
     if (this.#link) this.#checkLink(this.#link, isExpecting, now);
-    this.#stallWarning.tick(now, this.#dialer.error, this.#events.isNeeded());
+    this.#stallWarning.tick(now, this.#trouble, this.#events.isNeeded());
     const isNeeded = this.#events.isNeeded() || wasAwaited || this.#open.awaited > 0;
     if (isNeeded) this.#restAt = Math.max(this.#restAt, now + LINGER_MS);
     const isStillDown = this.#hasRested && !this.#link && !this.#dialer.hasAttempts;

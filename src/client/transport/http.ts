@@ -11,11 +11,13 @@ export interface HttpServer<Key extends ApiKey = string> {
   readonly apiKey: Key | undefined;
   /** If it is set, a server of another cluster rejects the request. */
   readonly clusterId?: string | undefined;
+  /** If it is set, a server with an older restore rejects the request. */
+  readonly restore?: number | undefined;
 }
 
 /** Rejects with an `UnavailableError` if there is no response. `path` begins with `/`. */
 export async function callHttp(
-  { url, apiKey, clusterId }: HttpServer<ApiKey>,
+  { url, apiKey, clusterId, restore }: HttpServer<ApiKey>,
   path: string,
   { headers, ...request }: RequestInit,
   send: SendHttp = sendHttp,
@@ -23,8 +25,12 @@ export async function callHttp(
   const key = await currentKey(apiKey);
   const authorization = key === undefined ? {} : { authorization: `Bearer ${key}` };
   const cluster = clusterId === undefined ? {} : { 'holdfast-cluster': clusterId };
+  const newest = restore ? { 'holdfast-restore': String(restore) } : {};
   try {
-    return await send(url + path, { ...request, headers: { ...headers, ...authorization, ...cluster } });
+    return await send(url + path, {
+      ...request,
+      headers: { ...headers, ...authorization, ...cluster, ...newest },
+    });
   } catch (error) {
     if (error instanceof HoldfastError) throw error;
     // Such as "fetch is not defined". A failure of the network is a TypeError.

@@ -5,38 +5,35 @@ import { Writer } from '../protocol/bytes.ts';
 import { Call } from './call.ts';
 import * as Op from '../protocol/ops.ts';
 import { readResponses, writeCall } from './codec.ts';
-import { type HoldfastError, UnavailableError } from '../errors.ts';
+import { type HoldfastError, tooOld, UnavailableError } from '../errors.ts';
 import type { Host } from './host.ts';
 import { Silence } from './silence.ts';
 import type { Socket, SocketEvents } from './socket.ts';
 import { upkeepFirst } from './upkeep.ts';
 import type { ClusterReport } from './web-socket.ts';
 import { FRAME_BYTES } from '../limits.ts';
-import { PING_ID, PROTOCOLS, ROUTED_PROTOCOL, ROUTES } from '../protocol/wire.ts';
+import { FIRST_PROTOCOL, PING_ID, PROTOCOLS, ROUTED_PROTOCOL, ROUTES } from '../protocol/wire.ts';
 import { Routes } from '../routing/routes.ts';
 
 export interface LinkEvents {
   /** The server has sent its first response, so the link is ready. */
   opened(link: Link): void;
-  /**
-   * A later response has named the link's cluster, which an older process behind the same balancer may not.
-   * Returns an error if that cluster is not the client's.
-   */
-  identified(link: Link): HoldfastError | undefined;
+  /** Over HTTP, each response may come from another process. Returns an error if the client must not use it. */
+  reported(report: ClusterReport): HoldfastError | undefined;
   /** `response` is valid only during the call. The id NO_REQUEST means an event about a lock. */
   responded(id: number, response: OpResponse): void;
   /** Called once, even if the link never opened. */
   closed(link: Link, error: HoldfastError): void;
 }
 
-/** A link has its `cluster` and `storage` once it is ready. */
+/** A link has its `ClusterReport` once it is ready. */
 export interface Link extends ClusterReport {
   readonly url: string;
   /** True if a wait gets an event when it is queued. */
   readonly reportsQueued?: boolean;
   /** True if the server can't send events about claims over it. */
   readonly lacksEvents?: boolean;
-  /** How many other sockets the server had when the link opened. An older server does not tell. */
+  /** How many other sockets the server had when the link opened. */
   readonly load?: number | undefined;
   readonly region?: string | undefined;
   /** Whether the server will send `routes`. */
@@ -76,6 +73,7 @@ export class WebSocketLink implements Link {
   readonly reportsQueued = true;
   cluster: string | undefined;
   storage: string | undefined;
+  restore: number | undefined;
   load: number | undefined;
   region: string | undefined;
   /** Until the socket is open: whether to ask for it. */
@@ -90,8 +88,6 @@ export class WebSocketLink implements Link {
   readonly #silence = new Silence();
   #isOpen = false;
   #isClosed = false;
-  #knowsSentOnce = false;
-  #reportsLoad = false;
   #requestId: string | undefined;
 
   constructor(
@@ -119,7 +115,7 @@ export class WebSocketLink implements Link {
     const out = this.#out;
     for (const group of upkeepFirst(calls)) {
       for (const call of group) {
-        writeCall(out, call, this.#knowsSentOnce);
+        writeCall(out, call);
         if (out.length >= FRAME_BYTES) this.#flush();
       }
       if (out.length > 0) this.#flush();
@@ -151,11 +147,9 @@ export class WebSocketLink implements Link {
   #connect(apiKey: string | undefined, turn: number): void {
     if (this.#isClosed) return;
     const events: SocketEvents = {
-      opened: (requestId, selected = '') => {
+      opened: (requestId, selected) => {
+        if (selected === FIRST_PROTOCOL) return this.#fail(tooOld('this client', this.url));
         this.isRouted = selected === ROUTED_PROTOCOL;
-        const protocol = this.isRouted ? PROTOCOLS[0] : selected;
-        this.#knowsSentOnce = PROTOCOLS.slice(0, -1).includes(protocol);
-        this.#reportsLoad = protocol === PROTOCOLS[0];
         this.#requestId = requestId;
         this.ping();
       },
@@ -199,9 +193,10 @@ export class WebSocketLink implements Link {
   /** The first response is that of the ping. */
   #greeted(): void {
     this.#isOpen = true;
-    this.cluster = this.#response.token || undefined;
+    this.cluster = this.#response.token;
     [this.storage, this.region] = this.#response.detail.split(' ');
-    if (this.#reportsLoad) this.load = this.#response.queueLength;
+    this.restore = this.#response.restore;
+    this.load = this.#response.queueLength;
     this.#events.opened(this);
   }
 

@@ -32,12 +32,14 @@ export const openAnySocket: OpenAnySocket = async (url, protocols, apiKey) => {
   return new WebSocket(url, apiKey === undefined ? protocols : [...protocols, `holdfast.bearer.${apiKey}`]);
 };
 
-/** What a server says about its cluster. An older server leaves out one field or both. */
+/** What a server says about its cluster. A proxy's response has none of it. */
 export interface ClusterReport {
   /** The cluster's id. */
   readonly cluster?: string | undefined;
   /** `etcd` or `embedded`. */
   readonly storage?: string | undefined;
+  /** Rises with each restore of the cluster; 0 if there was none. Servers before 0.12.0 don't report it. */
+  readonly restore?: number | undefined;
 }
 
 export interface HttpResponse extends ClusterReport {
@@ -52,8 +54,19 @@ export type SendHttp = (url: string, request: RequestInit) => Promise<HttpRespon
 export const sendHttp: SendHttp = async (url, request) => {
   if (typeof fetch !== 'function') throw new ReferenceError('fetch is not defined');
   const response = await fetch(url, request);
-  const cluster = response.headers.get('holdfast-cluster') ?? undefined;
-  const storage = response.headers.get('holdfast-storage') ?? undefined;
-  const asksToMove = response.headers.has('holdfast-move');
-  return { status: response.status, text: await response.text(), cluster, storage, asksToMove };
+  const report = reportOf((name) => response.headers.get(name) ?? undefined);
+  return { status: response.status, text: await response.text(), ...report };
 };
+
+/** Reads Holdfast's headers of a response. */
+export function reportOf(
+  header: (name: string) => string | undefined,
+): Omit<HttpResponse, 'status' | 'text'> {
+  const restore = header('holdfast-restore');
+  return {
+    cluster: header('holdfast-cluster'),
+    storage: header('holdfast-storage'),
+    restore: restore === undefined ? undefined : Number(restore),
+    asksToMove: header('holdfast-move') !== undefined,
+  };
+}

@@ -9,7 +9,6 @@ export const SLOTS = 64;
 
 export class RoutedServer extends ModelServer {
   hashKey = { k0: 1, k1: 2 };
-  protected override hasSentOnce = true;
   private owned = '';
   private readonly sockets = new Set<(frame: Uint8Array) => void>();
 

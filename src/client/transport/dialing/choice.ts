@@ -1,7 +1,6 @@
 /** Chooses among the links that a search has opened. All lists are in the order of the client's URLs. */
 import { AVOID_MS, NEAR_MS, VOTE_MS } from '../../limits.ts';
 import type { Link } from '../link.ts';
-import { rankOf } from './cluster.ts';
 
 export interface Candidate {
   readonly link: Link;
@@ -21,11 +20,10 @@ export function choiceAt(candidates: readonly Candidate[], voters: number): numb
   return voters > 0 && isUndecided ? Math.max(nearAt, first + VOTE_MS) : nearAt;
 }
 
-/** A tie goes to a cluster on etcd, and then to the earliest URL, so that clients with the same list agree. */
+/** A tie goes to the earliest URL, so that clients with the same list agree. */
 export function commonestCluster(candidates: readonly Candidate[]): string | undefined {
-  const named = candidates.map(({ link }) => link).filter(({ cluster }) => cluster);
-  const votes = ({ cluster }: Link): number => votesFor(cluster, candidates);
-  return named.sort((a, b) => votes(b) - votes(a) || rankOf(b) - rankOf(a))[0]?.cluster;
+  const named = candidates.map(({ link }) => link.cluster);
+  return named.sort((a, b) => votesFor(b, candidates) - votesFor(a, candidates))[0];
 }
 
 /** Prefers the server in use to equally near ones, and otherwise draws one, so that clients spread out. */

@@ -106,7 +106,7 @@ export class Dialer {
     this.#host = host;
     this.#servers = servers;
     this.#events = events;
-    this.cluster = servers.cluster ?? new Cluster(host, servers.clusterId);
+    this.cluster = servers.cluster ?? new Cluster(host, servers.urls, servers.clusterId);
   }
 
   get hasAttempts(): boolean {
@@ -225,7 +225,7 @@ export class Dialer {
     const events: LinkEvents = {
       responded: (id, response) => this.#events.responded(link, id, response),
       opened: (one) => this.#opened(one),
-      identified: (one) => this.cluster.join(url, one),
+      reported: (report) => this.cluster.mismatch(url, report),
       closed: (one, error) => this.#closed(one, error),
     };
     const link = this.#servers.open(url, events, this.#turns.get(url) ?? 0);
@@ -276,10 +276,12 @@ export class Dialer {
     } else if (round === this.#round) this.#nextRound();
   }
 
-  /** Returns the oldest open link of each URL. */
+  /** Returns the oldest open link of each URL. A client without a cluster takes no link to one that is not credible. */
   #candidates(): Candidate[] {
     const now = this.#host.now();
-    const opened = [...this.#attempts].filter(([, { openedAt }]) => openedAt !== undefined);
+    const opened = [...this.#attempts].filter(
+      ([link, { openedAt }]) => openedAt !== undefined && (this.cluster.id || this.cluster.isCredible(link)),
+    );
     return this.#servers.urls.flatMap((url) => {
       const [link, attempt] = opened.find(([one]) => one.url === url) ?? [];
       const leftAt = this.#leftAt.get(url) ?? -Infinity;
@@ -293,8 +295,9 @@ export class Dialer {
     this.#choiceTimer?.cancel();
     const candidates = this.#candidates();
     if (candidates.length === 0) return;
+    const opened = [...this.#attempts].filter(([, { openedAt }]) => openedAt !== undefined);
     const isComplete = [...this.#attempts.keys()].every(({ url }) =>
-      candidates.some(({ link }) => link.url === url),
+      opened.some(([link]) => link.url === url),
     );
     const at = isComplete ? 0 : choiceAt(candidates, this.cluster.id ? 0 : this.#servers.urls.length);
     this.#choiceTimer = this.#host.after(Math.max(0, at - this.#host.now()), () => this.#choose());
@@ -303,7 +306,7 @@ export class Dialer {
   #choose(): void {
     const { cluster } = this;
     const candidates = this.#candidates();
-    cluster.id ??= commonestCluster(candidates);
+    if (!cluster.id) cluster.enter(commonestCluster(candidates));
     const own = candidates.filter(({ link }) => !cluster.mismatch(link.url, link));
     // Without candidates the round goes on. They may have been given up meanwhile.
     if (own.length === 0) return;

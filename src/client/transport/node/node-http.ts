@@ -13,7 +13,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { IDLE_SOCKET_MS, NEXT_ADDRESS_MS } from '../../limits.ts';
 import { proxyFor } from './forward-proxy.ts';
-import { type HttpResponse, sendHttp as sendWithFetch } from '../web-socket.ts';
+import { type HttpResponse, sendHttp as sendWithFetch, reportOf } from '../web-socket.ts';
 
 /** By origin. Each agent prefers the address that worked. */
 const agents = new Map<string, http.Agent>();
@@ -84,10 +84,8 @@ async function sendThrough(
       .on('error', reject)
       .end(body);
   });
-  const cluster = response.headers['holdfast-cluster'] as string | undefined;
-  const storage = response.headers['holdfast-storage'] as string | undefined;
-  const asksToMove = 'holdfast-move' in response.headers;
-  return { status: response.statusCode!, text: await text(response), cluster, storage, asksToMove };
+  const report = reportOf((name) => response.headers[name] as string | undefined);
+  return { status: response.statusCode!, text: await text(response), ...report };
 }
 
 function moduleOf({ protocol }: URL): typeof http | typeof https {
