@@ -196,7 +196,8 @@ export class Holdfast extends Locks implements AsyncDisposable {
 
   /**
    * Takes over a lock that was detached, usually by another process: renews it now, and from then on like
-   * any other lock. Rejects with a `LockLostError` if the lock has ended meanwhile.
+   * any other lock. The lock gets a new lock token, so a handle can be adopted only once. Rejects with a
+   * `LockLostError` if the lock has ended meanwhile, or somebody has adopted it.
    */
   async adopt(handle: LockHandle, options: AdoptOptions = {}): Promise<Lock> {
     checkOptions('adopt', options, ['maxHoldMs']);

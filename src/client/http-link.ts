@@ -40,6 +40,7 @@ import type { Timer } from './timers.ts';
 interface HttpRequest {
   readonly method: string;
   readonly path: string;
+  readonly headers?: Readonly<Record<string, string>>;
   readonly body?: unknown;
   /**
    * A field that Holdfast's successful response has, but a proxy's 200 does not. If unset, a 204 is
@@ -67,6 +68,7 @@ const STRAGGLER_MS = 1_000;
 const JSON_HEADERS = { 'content-type': 'application/json' };
 const PING: HttpRequest = { method: 'GET', path: '/readyz', field: 'ready' };
 const LOST: JsonResponse = { code: 'outcome_unknown', detail: 'The HTTP request got no response.' };
+const NO_SESSIONS: JsonResponse = { code: 'bad_request' };
 const BAD_NAME: JsonResponse = { code: 'bad_request', detail: 'A name must not be empty, "." or "..".' };
 
 /** The errors for responses that are not Holdfast's and may be due to the path. */
@@ -75,6 +77,7 @@ const PATH_REJECTIONS = /^status_(200|3\d\d|400|403|404|405|414)$/;
 const BATCHED: Readonly<Record<number, string>> = {
   [Op.acquire]: 'acquire',
   [Op.renew]: 'renew',
+  [Op.adopt]: 'adopt',
   [Op.release]: 'release',
   [Op.downgrade]: 'downgrade',
   [Op.get]: 'get',
@@ -132,7 +135,10 @@ class HttpLink implements Link {
   send(calls: readonly Call[]): void {
     const batchesSessions = calls.filter(isForSession).length > SESSIONS_ALONE_MAX;
     for (const call of calls) {
-      if (isForSession(call) && !batchesSessions) this.#sendToPath(call);
+      // The session would be lost at its first keep-alive.
+      if (call.op === Op.sessionOpen && this.restore === undefined)
+        this.#host.atTurnEnd(() => this.#respond(call.id, 400, NO_SESSIONS));
+      else if (isForSession(call) && !batchesSessions) this.#sendToPath(call);
       else if (call.op in BATCHED && call.waitMs === 0) {
         this.#batched.add(call);
         this.#queue.add(call);
@@ -327,9 +333,12 @@ class HttpLink implements Link {
   /** Rejects unless Holdfast itself responds and accepts the key. */
   async #fetch(request: HttpRequest, signal: AbortSignal): Promise<[number, JsonResponse]> {
     const { url } = this;
-    const { method, path, body, field } = request;
+    const { method, path, headers = {}, body, field } = request;
     if (request !== PING || !this.#lastKey) this.#lastKey = await currentKey(this.#apiKey);
-    const content = body === undefined ? {} : { headers: JSON_HEADERS, body: JSON.stringify(body) };
+    const content =
+      body === undefined
+        ? { headers }
+        : { headers: { ...headers, ...JSON_HEADERS }, body: JSON.stringify(body) };
     // Each request may reach another process.
     const server = { url, apiKey: this.#lastKey, clusterId: this.cluster, restore: this.restore };
     const { status, text, asksToMove, ...report } = await callHttp(
@@ -405,7 +414,8 @@ function itemOf(call: Call): object {
 function fieldsOf({ op, name, token, ttlMs, waitMs, params }: Call): Record<string, unknown> {
   const fields: Record<string, unknown> = {
     name: wellFormed(name),
-    lockToken: token || undefined,
+    lockToken: params.oldToken || token || undefined,
+    newLockToken: params.oldToken ? token : undefined,
     ttlMs: ttlMs || undefined,
     waitMs: waitMs || undefined,
     fencingToken: params.fencingToken || undefined,
@@ -427,7 +437,8 @@ function sessionFieldsOf({ op, token, ttlMs, params }: Call): Record<string, unk
 function requestOf(call: Call): HttpRequest {
   const { op, token, params } = call;
   const lock = lockPath(call.name);
-  const session = `/v1/sessions/${encodeURIComponent(token)}`;
+  // Proxies log paths, and the id is a secret.
+  const session = { path: '/v1/sessions', headers: { 'holdfast-session-id': token } };
   switch (op) {
     case Op.force: {
       const { reason, fencingToken } = params;
@@ -438,9 +449,9 @@ function requestOf(call: Call): HttpRequest {
     case Op.sessionOpen:
       return { method: 'POST', path: '/v1/sessions', body: sessionFieldsOf(call), field: 'expiresInMs' };
     case Op.sessionKeepAlive:
-      return { method: 'PUT', path: session, body: {}, field: 'expiresInMs' };
+      return { method: 'PUT', ...session, body: {}, field: 'expiresInMs' };
     case Op.sessionEnd:
-      return { method: 'DELETE', path: session };
+      return { method: 'DELETE', ...session };
     default: {
       const { name: _, ...body } = fieldsOf(call);
       return { method: 'POST', path: lock, body, field: 'expiresInMs' };

@@ -58,7 +58,7 @@ export const GRID = 0.01;
 export const JITTER = 0.1;
 /** The pending TTLs of this many recent claims are remembered, besides those of held locks. */
 export const PENDING_TOKENS_MAX = 10_000;
-/** How many locks of a session are verified after one keep-alive, if they get no events. */
+/** How many locks of a session are verified at a time, when they may have been forced out. */
 export const VERIFIES_MAX = 100;
 
 // ---- contention

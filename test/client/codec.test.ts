@@ -56,7 +56,12 @@ const call = fc
   })
   .map(({ op, name, token, isPlain, params, ...rest }) =>
     Object.assign(new Call(op, name, token, 0), rest, {
-      params: isPlain && op !== Op.force ? PLAIN_PARAMS : params,
+      params:
+        op === Op.adopt
+          ? { ...PLAIN_PARAMS, oldToken: `old${token}` }
+          : isPlain && op !== Op.force
+            ? PLAIN_PARAMS
+            : { ...PLAIN_PARAMS, ...params },
     }),
   );
 
@@ -69,7 +74,7 @@ function expectUnderstood(op: ServerOp, call: Call): void {
   const isSession = call.op >= Op.sessionOpen && call.op <= Op.sessionEnd;
   const key = isSession ? String.fromCharCode(SESSION_KEY) + call.token : call.name;
   expect(textOf(op, op.keyAt, op.keyLength)).toBe(key);
-  if (([Op.acquire, Op.renew, Op.sessionOpen] as number[]).includes(call.op))
+  if (([Op.acquire, Op.renew, Op.adopt, Op.sessionOpen] as number[]).includes(call.op))
     expect(op.ttlMs).toBe(call.ttlMs);
   if (([Op.acquire, Op.renew, Op.downgrade, Op.release] as number[]).includes(call.op)) {
     expect(textOf(op, op.tokenAt, op.tokenLength)).toBe(call.token);
@@ -82,6 +87,10 @@ function expectUnderstood(op: ServerOp, call: Call): void {
     const { mode, lockDelayMs } = call.params;
     expect([op.mode, op.waitMs, op.lockDelayMs]).toEqual([mode, call.waitMs, lockDelayMs]);
     expect(textOf(op, op.ownerAt, op.ownerLength)).toBe(call.params.owner);
+  }
+  if (call.op === Op.adopt) {
+    const tokens = [textOf(op, op.tokenAt, op.tokenLength), textOf(op, op.ownerAt, op.ownerLength)];
+    expect(tokens).toEqual([call.params.oldToken, call.token]);
   }
   if (call.op === Op.force) expect(textOf(op, op.metadataAt, op.metadataLength)).toBe(call.params.reason);
   if (call.op === Op.force) expect(op.argument).toBe(call.params.fencingToken);

@@ -3,7 +3,12 @@
  * killed.
  */
 import type { ClusterReport, HttpResponse } from '../../src/client/transport/web-socket.ts';
-import type { MemoryRequest, MemoryResponse, Respond } from '../../src/client/testing/messages.ts';
+import {
+  isOnSession,
+  type MemoryRequest,
+  type MemoryResponse,
+  type Respond,
+} from '../../src/client/testing/messages.ts';
 import { PLAIN_PARAMS } from '../../src/client/transport/call.ts';
 import { CODES, type ErrorCode } from '../../src/platform/errors.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
@@ -37,6 +42,7 @@ interface JsonFields extends Partial<Pick<MemoryRequest, 'name' | 'ttlMs' | 'wai
   readonly sessionId?: string;
   readonly op?: string;
   readonly lockToken?: string;
+  readonly newLockToken?: string;
   readonly ops?: readonly JsonFields[];
 }
 
@@ -136,10 +142,11 @@ export class ModelServer {
     init: RequestInit,
     send: (response: HttpResponse) => void,
   ): (() => void) | void {
-    const { authorization, 'holdfast-cluster': expected } = init.headers as Record<
-      string,
-      string | undefined
-    >;
+    const {
+      authorization,
+      'holdfast-cluster': expected,
+      'holdfast-session-id': sessionId,
+    } = init.headers as Record<string, string | undefined>;
     if (expected && expected !== this.cluster)
       return send(httpResponseOf({ status: 421, code: 'wrong_cluster' }));
     if (path === '/readyz') return send(this.proxyResponse ?? { status: 200, text: '{"ready":true}' });
@@ -160,7 +167,7 @@ export class ModelServer {
     }
     const request =
       collection === 'sessions'
-        ? requestOfJson(SESSION_KINDS[init.method!], { ...fields, lockToken: item ?? fields.sessionId })
+        ? requestOfJson(SESSION_KINDS[init.method!], { ...fields, lockToken: sessionId ?? fields.sessionId! })
         : requestOfJson(init.method === 'GET' ? Kind.get : Kind.acquire, { ...fields, name: item });
     return this.handle(request, (response) => respond({ ...response, name: request.name }));
   }
@@ -185,14 +192,17 @@ function requestOf(op: Op): MemoryRequest {
   const { kind, ttlMs, waitMs } = op;
   const name = text(op.keyAt, op.keyLength);
   // The key of a session is one byte and its id.
-  const token = kind >= Kind.sessionOpen ? name.slice(1) : text(op.tokenAt, op.tokenLength);
+  const token = isOnSession(kind) ? name.slice(1) : text(op.tokenAt, op.tokenLength);
   const params = { ...PLAIN_PARAMS, sessionId: text(op.sessionAt, op.sessionLength) };
-  return { op: kind, name, token, ttlMs, waitMs, params };
+  const request = { op: kind, name, token, ttlMs, waitMs, params };
+  if (kind !== Kind.adopt) return request;
+  return { ...request, token: text(op.ownerAt, op.ownerLength), params: { ...params, oldToken: token } };
 }
 
 function requestOfJson(op: number, fields: JsonFields): MemoryRequest {
   const { name = '', lockToken = '', ttlMs = 0, waitMs = 0, sessionId = '' } = fields;
-  return { op, name, token: lockToken, ttlMs, waitMs, params: { ...PLAIN_PARAMS, sessionId } };
+  const params = { ...PLAIN_PARAMS, sessionId, oldToken: fields.newLockToken ? lockToken : '' };
+  return { op, name, token: fields.newLockToken ?? lockToken, ttlMs, waitMs, params };
 }
 
 function retryAfterMsOf(code: ErrorCode): number {
@@ -233,10 +243,14 @@ function frameOf(
   }
   const out = new ResponseBytes(new ArrayBuffer(256));
   writeResponse(out, reply);
-  if (!cluster) return out.bytes.slice(0, out.length);
-  const frame = Buffer.concat([out.bytes.subarray(0, out.length), Buffer.alloc(8)]);
+  const numbers = cluster ? [restore] : response.forced;
+  if (!numbers) return out.bytes.slice(0, out.length);
+  const count = cluster ? [] : [Uint16Array.of(numbers.length)];
+  const trailer = [...count, BigUint64Array.from(numbers, BigInt)].map(
+    ({ buffer }) => new Uint8Array(buffer),
+  );
+  const frame = Buffer.concat([out.bytes.subarray(0, out.length), ...trailer]);
   frame.writeUInt32LE(frame.length);
-  frame.writeBigUInt64LE(BigInt(restore), out.length);
   return frame;
 }
 

@@ -211,39 +211,42 @@ describe.each(Object.entries(TRANSPORTS))('over %s', (_, transport) => {
     expect(lock.remainingMs()).toBeLessThan(2_000);
   });
 
-  test.each(['the lock', 'its token', 'an adopt that fails'])(
+  test.each(['the lock', 'its token'])(
     'a lock outlasts a shorter TTL from %s that arrives minutes late',
     async (sender) => {
       const stage = stageOf({ timeoutMs: 1_000 });
       const { world, holdfast } = stage;
-      let lock = await stage.acquire(HOUR_MS);
+      const lock = await stage.acquire(HOUR_MS);
       const short = { ttlMs: 20_000 };
       const jam = (): void => {
         stage.service.onRequest = (request) => stage.requests.push(request);
         stage.machine.jam = { endsAt: world.now + 100, deliversAt: 120_000 };
       };
-      if (sender === 'an adopt that fails') {
-        const handle = lock.detach();
-        stage.service.onRequest = jam;
-        await stage.errorOf(holdfast.adopt({ ...handle, ...short }));
-        await settled(world, holdfast.watch('lock').next());
-        await stage.pass(11_000);
-        lock = await settled(world, holdfast.adopt(handle));
-      } else {
-        jam();
-        if (sender === 'the lock') await stage.errorOf(lock.renew(short));
-        else await stage.errorOf(holdfast.renew('lock', lock.lockToken, short));
-        // This takes the client off the stuck connection.
-        await settled(world, holdfast.watch('lock').next());
-        await stage.pass(11_000);
-        await settled(world, lock.renew({ ttlMs: HOUR_MS }));
-      }
+      jam();
+      if (sender === 'the lock') await stage.errorOf(lock.renew(short));
+      else await stage.errorOf(holdfast.renew('lock', lock.lockToken, short));
+      // This takes the client off the stuck connection.
+      await settled(world, holdfast.watch('lock').next());
+      await stage.pass(11_000);
+      await settled(world, lock.renew({ ttlMs: HOUR_MS }));
       await world.until(150_000);
       expect(stage.requests.findLast(({ ttlMs }) => ttlMs > 0)).toMatchObject(short);
       expect(stage.service.holderOf('lock')).toBe(lock.lockToken);
       expect(lock.remainingMs()).toBeLessThan(short.ttlMs);
     },
   );
+
+  test('an adopt that times out leaves the handle to the next adopter, even if it arrives late', async () => {
+    const stage = stageOf({ timeoutMs: 1_000 });
+    const { world, holdfast } = stage;
+    const handle = (await stage.acquire(HOUR_MS)).detach();
+    stage.machine.jam = { endsAt: world.now + 100, deliversAt: 120_000 };
+    await stage.errorOf(holdfast.adopt(handle));
+    await settled(world, holdfast.watch('lock').next());
+    await world.until(150_000);
+    const lock = await settled(world, holdfast.adopt(handle));
+    expect(stage.service.holderOf('lock')).toBe(lock.lockToken);
+  });
 
   test("the holder's renewals end at the client's timeout, unless the lock depends on them", async () => {
     const stage = stageOf({ timeoutMs: 1_000, ttlMs: HOUR_MS });
@@ -313,20 +316,6 @@ describe.each(Object.entries(TRANSPORTS))('over %s', (_, transport) => {
     stage.wait();
     await stage.pass(12_000);
     expect(stage.machine.warnings).toHaveLength(2);
-  });
-
-  test('a session finds a lock that ended without an event, among more than it verifies at once', async () => {
-    const stage = stageOf();
-    const { world, holdfast } = stage;
-    const session = await settled(world, holdfast.session());
-    const locks = await settled(
-      world,
-      session.acquireAll(Array.from({ length: 150 }, (_, i) => `${100 + i}`)),
-    );
-    stage.machine.reset();
-    await settled(world, holdfast.release(locks[149].name, locks[149].lockToken));
-    await stage.pass(25_000);
-    expect(locks.filter(({ signal }) => signal.aborted).map(({ name }) => name)).toEqual(['249']);
   });
 
   test('a session does not keep a claim alive whose acquire has failed', async () => {

@@ -1,5 +1,6 @@
 /** Lists locks for `ls` and `force-release`. Unlike the client library, it also finds the owners of their sessions. */
 import { HoldfastError, type LockState } from '../../client/index.ts';
+import { Cluster } from '../../client/transport/dialing/cluster.ts';
 import { queryOf, readJson } from '../../client/transport/reading.ts';
 import { withinRateLimit } from './rate-limit.ts';
 import { serversOf, serverTooOld, type ServiceFlags } from './service.ts';
@@ -28,15 +29,17 @@ export async function* lockPages(
   attempt: <T>(read: () => Promise<T>, isFirst: boolean) => Promise<T> = withinRateLimit,
 ): AsyncGenerator<readonly ListedLock[]> {
   const { prefix, owner } = flags;
-  let servers = serversOf(flags);
+  const servers = serversOf(flags);
+  // The addresses may lead to different clusters. All pages must come from the one that a client would use.
+  const cluster = new Cluster(
+    { now: () => performance.now() },
+    servers.map(({ url }) => url),
+    servers[0].clusterId,
+  );
   let cursor: string | undefined;
   const read = (): Promise<Page> => {
     const path = `/v1/locks?${queryOf({ prefix, owner, sessionOwners: 'true', limit: PAGE, cursor })}`;
-    return readJson(servers, path, timeoutMs, undefined, (_url, { cluster }) => {
-      // The addresses may lead to different clusters, and all pages must come from one.
-      servers = servers.map((server) => ({ ...server, clusterId: server.clusterId ?? cluster }));
-      return undefined;
-    });
+    return readJson(servers, path, timeoutMs, undefined, (url, report) => cluster.join(url, report));
   };
   do {
     const page: Page = await attempt(read, cursor === undefined).catch((error: unknown) => {

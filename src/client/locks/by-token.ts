@@ -1,7 +1,7 @@
 /** Renews claims that the caller knows by their lock token, and adopts them. */
 import { badRequest, type HoldfastError, LockLostError } from '../errors.ts';
-import { NAME_CHARACTERS_MAX, TTL_MS_MAX, TTL_MS_MIN } from '../limits.ts';
-import { integerOf, textOf, tokenOf, ttlOf } from '../options.ts';
+import { NAME_CHARACTERS_MAX } from '../limits.ts';
+import { textOf, tokenOf, ttlOf } from '../options.ts';
 import * as Op from '../protocol/ops.ts';
 import type { OpResponse } from '../protocol/response.ts';
 import type { Call } from '../transport/call.ts';
@@ -10,6 +10,7 @@ import { HeldLock } from './held-lock.ts';
 import type { Keeper } from './keeper.ts';
 import { RenewingClaim } from './renewing-claim.ts';
 import type { LockHandle } from './lock.ts';
+import { makeToken } from './tokens.ts';
 
 /** `query.name` is the full name. */
 export function renewByToken<T>(
@@ -26,26 +27,35 @@ export function renewByToken<T>(
   return callOnce(keeper, { ...query, op: Op.renew, ended }, read, name);
 }
 
+/** Replaces the lock token, so that only one adopter of a handle wins, and no earlier holder can touch the lock. */
 export async function adopt(keeper: Keeper, handle: LockHandle, maxHoldMs: number): Promise<HeldLock> {
   // A string is probably the handle's JSON, which has the lock token, so the message does not show it.
   if (!handle?.lockToken) throw badRequest('adopt needs the object that detach returned, with its lockToken');
   const name = textOf('the name of a lock', handle.name, NAME_CHARACTERS_MAX);
-  const token = tokenOf(handle.lockToken);
-  const ttlMs = ttlOf(handle.ttlMs);
-  const pendingMs = integerOf('pendingTtlMs', handle.pendingTtlMs ?? undefined, TTL_MS_MIN, TTL_MS_MAX);
-  if (pendingMs) keeper.pendingTtls.add(token, pendingMs);
-  const query = { name, token, maxHoldMs, giveUpAt: keeper.host.now() + keeper.timeoutMs };
+  const query = {
+    op: Op.adopt,
+    name,
+    token: makeToken(),
+    oldToken: tokenOf(handle.lockToken),
+    ttlMs: ttlOf(handle.ttlMs),
+    maxHoldMs,
+    ended: (call: Call, status = Infinity): void => {
+      // The exchange may have happened, and then nobody else can release the lock.
+      if (status >= 400 && call.sends > (status < 500 ? 1 : 0))
+        keeper.connection.abandon(
+          Op.release,
+          name,
+          call.token,
+          keeper.host.now() + Math.max(keeper.timeoutMs, call.ttlMs),
+        );
+    },
+  };
   const claim = (response: OpResponse, call: Call): HeldLock =>
     new HeldLock(new RenewingClaim(keeper, call, response, maxHoldMs), response.fencingToken);
-  // The TTL is sent only if it differs: should this call fail, the next adopter can't know of its copies.
-  const lock = await renewByToken(keeper, query, (response, call) =>
-    !ttlMs || ttlMs === response.ttlMs
-      ? claim(response, call)
-      : renewByToken(keeper, { ...query, ttlMs }, claim),
-  ).catch((error: HoldfastError) => {
+  const lock = await callOnce(keeper, query, claim, name).catch((error: HoldfastError) => {
     throw error.code === 'not_held' ? new LockLostError(name, error.code) : error;
   });
-  // This process may have been paused for longer than the TTL.
-  lock.claim.throwIfOver();
+  // This process may have been paused for longer than the TTL. The release then rejects with that loss.
+  if (lock.claim.leftMs() === 0) await lock.release();
   return lock;
 }

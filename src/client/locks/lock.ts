@@ -16,7 +16,7 @@ export interface ReleaseOptions {
   readonly keepMs?: number | undefined;
 }
 
-/** A detached lock, as plain JSON. Anyone who has the handle can renew and release the lock. */
+/** A detached lock, as plain JSON. Until it is adopted, anyone who has the handle can renew and release the lock. */
 export interface LockHandle {
   /** The full name, with the place if it has one. */
   readonly name: string;
@@ -25,8 +25,8 @@ export interface LockHandle {
   /** The TTL that the lock gets when it is adopted. */
   readonly ttlMs: number;
   /**
-   * Present if a late copy of an earlier renewal may still set this TTL. The adopter trusts the lock for no
-   * longer than this after each renewal.
+   * Present if a late copy of an earlier renewal may still set this TTL. It matters only to a program that
+   * renews with `lockToken`, because `adopt` replaces that token.
    */
   readonly pendingTtlMs?: number;
 }

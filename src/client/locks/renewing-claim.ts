@@ -30,7 +30,7 @@ export class RenewingClaim extends Claim {
   /** The serial number of the renewal that last set the TTL. Responses to earlier ones may be stale. */
   #ttlSetBy = 0;
 
-  /** `call` is the granted acquire, the renewal that adopted the lock, or the request that opened the session. */
+  /** `call` is the granted acquire, the adopt, or the request that opened the session. */
   constructor(keeper: Keeper, call: Call, response: OpResponse, maxHoldMs = Infinity) {
     super(keeper, call);
     this.#renewUntil = call.sentAt + response.waitedMs + maxHoldMs;

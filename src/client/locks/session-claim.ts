@@ -2,7 +2,6 @@
  * A session, and the locks that are its members. A member has the deadline of its grant until a keep-alive
  * has renewed it. From then on it has only the session's, and neither the timer nor a keep-alive visits it.
  */
-import { Queue } from '../collections/heap.ts';
 import { sessionEnded } from '../errors.ts';
 import { GRID, VERIFIES_MAX } from '../limits.ts';
 import * as Op from '../protocol/ops.ts';
@@ -18,10 +17,23 @@ export class SessionClaim extends RenewingClaim {
   readonly members = new Set<BoundClaim>();
   /** The members that no keep-alive has renewed yet, with the times of their grants. */
   readonly recent = new Map<BoundClaim, number>();
-  /** The members that get no events, in the order in which they are checked for a forced release. */
-  readonly unverified = new Queue<BoundClaim>();
+  /** The members whose events this connection does not get. */
+  readonly unsubscribed = new Set<BoundClaim>();
   /** The open acquires that had to wait in the client. */
   readonly deferred = new Set<Call>();
+  /** The fencing tokens that the last keep-alive reported as forced out. 0 stands for all. */
+  #forced: ReadonlySet<number> = new Set();
+  /** The members to verify: now, and after the next keep-alive because their request has failed. */
+  readonly #suspects = new Set<BoundClaim>();
+  readonly #postponed = new Set<BoundClaim>();
+  #verifying = 0;
+
+  /** Fencing tokens are unique only per lock, so a listed one is verified before it counts. */
+  verifyIfListed(member: BoundClaim): void {
+    if (!this.#forced.has(member.fencingToken) && !this.#forced.has(0)) return;
+    this.#suspects.add(member);
+    this.#verifySuspects();
+  }
 
   override warn(): void {
     for (const member of this.members) member.warn();
@@ -43,16 +55,36 @@ export class SessionClaim extends RenewingClaim {
       this.recent.delete(member);
       member.trustUntil(Infinity);
     }
-    for (let left = Math.min(this.unverified.size, VERIFIES_MAX); left > 0; left--) this.#verifyNext();
+    this.#forced = new Set(response.forced);
+    // Until its upgrade is final, the service keeps no list.
+    for (const member of response.forced ? [] : this.unsubscribed) this.#suspects.add(member);
+    for (const member of this.#postponed) this.#suspects.add(member);
+    this.#postponed.clear();
+    if (this.#forced.size > 0) for (const member of this.members) this.verifyIfListed(member);
+    this.#verifySuspects();
   }
 
-  /** A failed request is retried at the member's next turn. */
-  #verifyNext(): void {
+  #verifySuspects(): void {
+    if (this.#verifying === VERIFIES_MAX) return;
+    for (const member of this.#suspects) {
+      this.#suspects.delete(member);
+      if (!member.isOver) this.#verify(member);
+      if (this.#verifying === VERIFIES_MAX) return;
+    }
+  }
+
+  #verify(member: BoundClaim): void {
     const { connection, host, timeoutMs } = this.keeper;
-    const member = this.unverified.shift()!;
-    this.unverified.set(member);
     const call = new BackgroundCall(Op.verify, member.name, member.token, host.now() + timeoutMs);
-    call.responded = ({ code, verdict }) => code === '' && !verdict!.current && member.lose('not_held');
+    const ended = (isCurrent?: boolean): void => {
+      this.#verifying--;
+      if (isCurrent === undefined) this.#postponed.add(member);
+      else if (!isCurrent) member.lose(this.#forced.has(member.fencingToken) ? 'forced' : 'not_held');
+      this.#verifySuspects();
+    };
+    call.responded = ({ code, verdict }) => ended(code === '' ? verdict!.current : undefined);
+    call.failed = () => ended();
+    this.#verifying++;
     connection.submit(call);
   }
 }
@@ -60,16 +92,21 @@ export class SessionClaim extends RenewingClaim {
 export class BoundClaim extends Claim {
   readonly renewer: SessionClaim;
   readonly needsNoRelease: boolean;
+  readonly fencingToken: number;
 
-  constructor(session: SessionClaim, call: Call, { receivedAt, waitedMs, expiresInMs }: OpResponse) {
+  constructor(session: SessionClaim, call: Call, response: OpResponse) {
     super(session.keeper, call);
+    const { receivedAt, waitedMs, expiresInMs } = response;
+    this.fencingToken = response.fencingToken;
     this.renewer = session;
     // Unlike a release, the end of the session would start the lock delay.
     this.needsNoRelease = call.params.lockDelayMs === 0;
     session.members.add(this);
     session.recent.set(this, receivedAt);
-    if (!this.keeper.hasEvents) session.unverified.set(this);
+    if (!this.keeper.hasEvents) session.unsubscribed.add(this);
     this.trustUntil(deadlineOf(call.sentAt, waitedMs, expiresInMs));
+    // The keep-alive that lists this lock may have overtaken its grant.
+    session.verifyIfListed(this);
   }
 
   trustUntil(deadline: number): void {
@@ -86,7 +123,7 @@ export class BoundClaim extends Claim {
 
   /** A keep-alive does not subscribe a new connection to the members' events. */
   linked(): void {
-    this.renewer.unverified.set(this);
+    this.renewer.unsubscribed.add(this);
   }
 
   /** The service rejects this, and its reason tells whether the claim is still held. */
@@ -97,6 +134,6 @@ export class BoundClaim extends Claim {
   protected stop(): void {
     this.renewer.members.delete(this);
     this.renewer.recent.delete(this);
-    this.renewer.unverified.delete(this);
+    this.renewer.unsubscribed.delete(this);
   }
 }

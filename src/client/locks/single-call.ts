@@ -11,7 +11,7 @@ export interface Query extends Partial<Params> {
   /** The lock token, or the id of a session. */
   readonly token?: string;
   readonly ttlMs?: number | undefined;
-  /** For the renewal that adopts a lock. */
+  /** For an adopt. */
   readonly maxHoldMs?: number;
   /** Default: after the client's timeout. */
   readonly giveUpAt?: number;

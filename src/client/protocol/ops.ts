@@ -15,3 +15,4 @@ export const sessionOpen = 11;
 export const sessionKeepAlive = 12;
 export const sessionEnd = 13;
 export const downgrade = 20;
+export const adopt = 21;

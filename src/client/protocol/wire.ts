@@ -48,6 +48,8 @@ export const TOKEN = 0x0108;
 export const OWNER = 0x0210;
 export const METADATA = 0x0220;
 export const REASON = 0x0240;
+/** Only an adopt has it, so it needs no bit. */
+export const OLD_TOKEN = 0x0100;
 /** The fixed part of the acquire options, the session id, and an idempotency key, which is always empty. */
 export const OPTIONAL = 0x0d80;
 /** Set in the mode when an extension with further options follows the fixed options. */

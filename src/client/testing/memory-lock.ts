@@ -17,7 +17,7 @@ export interface Expiry {
 
 export interface Claim {
   readonly lock: MemoryLock;
-  readonly token: string;
+  token: string;
   params: Params;
   readonly fencingToken: number;
   readonly expiry: Expiry;
@@ -55,7 +55,7 @@ export class MemoryLock {
 
   /** A snapshot, in the order of their grants. */
   get holders(): Claim[] {
-    return [...this.#byToken.values()];
+    return [...this.#byFencingToken.values()];
   }
 
   claimOf(token: string, fencingToken = 0): Claim | undefined {
@@ -81,6 +81,12 @@ export class MemoryLock {
     this.#byAge.delete(claim);
     this.#untold.delete(claim);
     this.#permits -= permitsOf(claim.params);
+  }
+
+  replaceToken(claim: Claim, token: string): void {
+    this.#byToken.delete(claim.token);
+    claim.token = token;
+    this.#byToken.set(token, claim);
   }
 
   subscribe(claim: Claim, listener: Respond | undefined): void {

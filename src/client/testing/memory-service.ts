@@ -24,9 +24,10 @@ export class MemoryService {
   readonly #clock: ServiceClock;
   readonly #locks = new Map<string, MemoryLock>();
   readonly #sessions = new Map<string, Expiry>();
-  /** The claims and waits of each session, by its id. */
+  /** The claims, waits and forced claims of each session, by its id. */
   readonly #claims = new Multimap<string, Claim>();
   readonly #waiters = new Multimap<string, Waiter>();
+  readonly #forced = new Multimap<string, Claim>();
   /** The locks by name, as of the last listing. */
   #sorted: MemoryLock[] = [];
   /** The tokens of ended claims and sessions, which a late request must not revive. */
@@ -73,6 +74,8 @@ export class MemoryService {
         return this.#acquire(lock, { request, respond, receivedAt: this.#clock.now() });
       case Op.renew:
         return respond(this.#renew(lock, request));
+      case Op.adopt:
+        return respond(this.#adopt(lock, request));
       case Op.downgrade:
         return respond(this.#downgrade(lock, request));
       case Op.release:
@@ -154,6 +157,17 @@ export class MemoryService {
     return this.#grantOf(200, claim);
   }
 
+  #adopt(lock: MemoryLock, request: MemoryRequest): MemoryResponse {
+    const { token, params } = request;
+    if (lock.claimOf(token)) return this.#renew(lock, { ...request, ttlMs: 0 });
+    const claim = lock.claimOf(params.oldToken);
+    if (!claim || this.#ended.has(token)) return rejection('not_held');
+    if (claim.params.sessionId) return rejection('session_bound');
+    this.#ended.add(claim.token);
+    lock.replaceToken(claim, token);
+    return this.#renew(lock, request);
+  }
+
   #downgrade(lock: MemoryLock, { token }: MemoryRequest): MemoryResponse {
     const claim = lock.claimOf(token);
     if (!claim) return rejection('not_held');
@@ -182,6 +196,7 @@ export class MemoryService {
   #force(lock: MemoryLock, { params: { fencingToken } }: MemoryRequest): MemoryResponse {
     const claims = lock.claimsWith(fencingToken);
     if (claims.length === 0 && fencingToken > 0) return rejection('not_held');
+    for (const claim of claims) if (claim.params.sessionId) this.#forced.add(claim.params.sessionId, claim);
     if (claims.length > 0) this.#end(lock, claims, FORCED);
     return { status: 200, released: claims.length };
   }
@@ -242,8 +257,10 @@ export class MemoryService {
       this.#endSession(token);
       return { status: 204 };
     }
-    if (op === Op.sessionKeepAlive) this.#restart(expiry);
-    return this.#grantOf(isNew ? 201 : 200, { fencingToken: 0, expiry });
+    if (op === Op.sessionOpen) return this.#grantOf(isNew ? 201 : 200, { fencingToken: 0, expiry });
+    this.#restart(expiry);
+    const forced = this.#forced.get(token).map(({ fencingToken }) => fencingToken);
+    return { ...this.#grantOf(200, { fencingToken: 0, expiry }), forced };
   }
 
   #endSession(id: string): void {

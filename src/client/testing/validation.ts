@@ -22,8 +22,13 @@ export function problemOf({ op, name, token, params }: MemoryRequest): string | 
     return `A name has 1 to ${NAME_CHARACTERS_MAX} bytes without control characters, and is not "." or "..".`;
   }
   const needsToken =
-    op === Op.renew || op === Op.release || op === Op.downgrade || (op === Op.verify && fencingToken === 0);
-  if (needsToken && !TOKEN.test(token) && bytesOf(token) !== UUID_BYTES) {
+    op === Op.adopt ||
+    op === Op.renew ||
+    op === Op.release ||
+    op === Op.downgrade ||
+    (op === Op.verify && fencingToken === 0);
+  const given = params.oldToken || token;
+  if (needsToken && !TOKEN.test(given) && bytesOf(given) !== UUID_BYTES) {
     return `A lock token has ${TOKEN_CHARACTERS_MIN} to ${TOKEN_CHARACTERS_MAX} letters, digits, ".", "_", "~" or "-".`;
   }
   if (owner && !isLine(owner, OWNER_CHARACTERS_MAX)) {

@@ -19,6 +19,8 @@ export interface Params extends Readonly<Record<IntegerOption, number>> {
   readonly fencingToken: number;
   /** For a forced release. */
   readonly reason: string;
+  /** For an adopt: the handle's lock token, which the call's token replaces. */
+  readonly oldToken: string;
 }
 
 export const PLAIN_PARAMS: Params = {
@@ -29,6 +31,7 @@ export const PLAIN_PARAMS: Params = {
   sessionId: '',
   fencingToken: 0,
   reason: '',
+  oldToken: '',
 };
 
 let calls = 0;

@@ -17,6 +17,8 @@ import * as Wire from '../protocol/wire.ts';
 const BODIES: Readonly<Record<number, number>> = {
   [Op.acquire]: Wire.TTL + Wire.NAME + Wire.TOKEN + Wire.OWNER + Wire.METADATA,
   [Op.renew]: Wire.TTL + Wire.NAME + Wire.TOKEN + Wire.METADATA,
+  // The handle's token comes between the name and the call's token.
+  [Op.adopt]: Wire.TTL + Wire.NAME + Wire.TOKEN + Wire.OLD_TOKEN,
   [Op.release]: Wire.NAME + Wire.TOKEN,
   [Op.downgrade]: Wire.NAME + Wire.TOKEN,
   [Op.get]: Wire.NAME,
@@ -42,7 +44,7 @@ export function writeCall(out: Writer, call: Call): void {
   const { params, op } = call;
   const start = out.length;
   let fields = BODIES[op];
-  let flags = op === Op.acquire || op === Op.renew ? Wire.WANTS_EVENTS : 0;
+  let flags = op === Op.acquire || op === Op.renew || op === Op.adopt ? Wire.WANTS_EVENTS : 0;
   if (op === Op.acquire && (params !== PLAIN_PARAMS || call.waitMs > 0)) {
     fields += Wire.OPTIONAL;
     flags |= Wire.HAS_OPTIONAL;
@@ -71,6 +73,7 @@ function writeBody(out: Writer, { name, token, ttlMs, waitMs, params }: Call, fi
     at += 8;
   }
   if (has(fields, Wire.NAME)) at = out.sizedString(at, name);
+  if (params.oldToken) view.setUint8(at++, out.text(params.oldToken));
   if (has(fields, Wire.TOKEN)) view.setUint8(at++, out.text(token));
   if (has(fields, Wire.OWNER)) at = out.sizedString(at, params.owner);
   if (has(fields, Wire.METADATA)) at = out.sizedString(at, params.metadata);
@@ -105,6 +108,7 @@ export function readResponses(frame: Uint8Array, response: OpResponse, take: (id
     response.code = wire === 0 ? '' : codeOf(wire, response.status);
     const sections = reader.u8();
     readSections(reader, response, sections);
+    response.forced = undefined;
     if (reader.at < next) readTrailer(reader, response, sections, next);
     take(id);
   }
@@ -143,10 +147,13 @@ function readDelay(reader: Reader, response: OpResponse): void {
   if (delayEndsInMs > 0) response.state = { ...response.state!, delayEndsInMs };
 }
 
-/** The sections tell what follows them: permits after holders, and the restore after the cluster's id in a ping. */
+/** The sections tell what follows them: permits after holders, a session's forced locks, or the restore in a ping. */
 function readTrailer(reader: Reader, response: OpResponse, sections: number, end: number): void {
   if (sections & (Wire.HOLDER | Wire.STATE)) readPermits(reader, response, sections, end);
-  else if (sections & Wire.LOCK_TOKEN && reader.at + 8 <= end) response.restore = reader.u64();
+  else if (sections === Wire.CLAIM)
+    response.forced = Array.from({ length: reader.u16() }, () => reader.u64());
+  else if (sections & Wire.DETAIL && sections & Wire.LOCK_TOKEN && reader.at + 8 <= end)
+    response.restore = reader.u64();
 }
 
 /** Reads the permits that follow the last section if a holder has more than one. */

@@ -41,6 +41,7 @@ import { cannotServe, Delays, isRenewal } from './leaving.ts';
 import type { Link } from './link.ts';
 import { NewSessions } from './calls/new-sessions.ts';
 import { OpenCalls } from './calls/open-calls.ts';
+import { lackOf } from './old-server.ts';
 import * as Op from '../protocol/ops.ts';
 import { StallWarning } from './stall-warning.ts';
 import type { Timer } from '../timers.ts';
@@ -352,6 +353,8 @@ export class Connection {
       this.#newSessions.settle(call, true);
       return call.responded(response);
     }
+    const lacking = response.code !== '' && this.#link && lackOf(this.#link, call, response);
+    if (lacking) return this.fail(call, lacking);
     if (response.code === '') {
       if (isRenewal(call)) this.#delays.renewed(call, response.receivedAt);
       if (call === this.#leavingFor) this.#stay();

@@ -50,6 +50,7 @@ export interface JsonResponse extends Partial<Verdict>, Partial<LockState> {
   readonly waitedMs?: number;
   readonly retryAfterMs?: number;
   readonly released?: number;
+  readonly forced?: readonly number[];
   readonly requestId?: string;
   readonly holder?: Holder;
   readonly errors?: readonly { readonly pointer: string; readonly detail: string }[];

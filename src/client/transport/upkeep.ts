@@ -9,6 +9,7 @@ export function isUpkeep({ op }: Call): boolean {
   return (
     op === Op.release ||
     op === Op.renew ||
+    op === Op.adopt ||
     op === Op.sessionKeepAlive ||
     op === Op.sessionEnd ||
     op === Op.downgrade

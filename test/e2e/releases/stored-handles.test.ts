@@ -12,7 +12,6 @@ import { releasesWith, unpack } from './stored/archives.ts';
 const FILE = 'handles.tar.gz';
 const LONG_MS = 3_600_000;
 const PENDING_MS = 600_000;
-const WITHOUT_PENDING_TTLS = 'b1265511';
 
 const root = useFolder();
 
@@ -46,7 +45,7 @@ it.each(releasesWith(FILE))('adopts the handles of %s', async (release) => {
 
   const [plain, pending] = await Promise.all(handles.map((handle) => client.adopt(handle)));
   expect([plain.fencingToken, pending.fencingToken]).toEqual(handles.map((one) => one.fencingToken));
-  expect(pending.detach().pendingTtlMs).toBe(release === WITHOUT_PENDING_TTLS ? undefined : PENDING_MS);
+  expect(pending.detach().lockToken).not.toBe(handles[1].lockToken);
   await plain.release();
   expect(await client.get('plain')).toMatchObject({ held: false });
 });

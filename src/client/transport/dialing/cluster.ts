@@ -15,7 +15,7 @@ import type { ClusterReport } from '../web-socket.ts';
 
 export class Cluster {
   id: string | undefined;
-  readonly #host: Host;
+  readonly #host: Pick<Host, 'now' | 'warn'>;
   readonly #urls: readonly string[];
   readonly #isPinned: boolean;
   /** The latest report of each URL. */
@@ -32,7 +32,7 @@ export class Cluster {
   /** Undefined while that time does not run. */
   #missedAt: number | undefined;
 
-  constructor(host: Host, urls: readonly string[], pinnedId: string | undefined) {
+  constructor(host: Pick<Host, 'now' | 'warn'>, urls: readonly string[], pinnedId: string | undefined) {
     this.#host = host;
     this.#urls = urls;
     this.id = pinnedId;

@@ -79,6 +79,7 @@ describe.skipIf(process.platform !== 'linux').concurrent('a silent first address
 
   test('does not keep a listing from the next URL', async () => {
     const url = [`http://${FROZEN}:${live.server.port}`, live.server.url];
-    expect(await live.client({ url }).list({ prefix: 'none/' })).toMatchObject({ locks: [] });
+    const clusterId = (await fetch(`${live.server.url}/healthz`)).headers.get('holdfast-cluster')!;
+    expect(await live.client({ url, clusterId }).list({ prefix: 'none/' })).toMatchObject({ locks: [] });
   });
 });

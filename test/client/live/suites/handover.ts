@@ -36,7 +36,9 @@ describe.concurrent.each([
     await first.close();
     expect(lock.signal.aborted).toBe(false);
     const adopted = await second.adopt(JSON.parse(JSON.stringify(handle)) as LockHandle);
-    expect(adopted).toMatchObject({ name, lockToken, fencingToken });
+    expect(adopted).toMatchObject({ name, fencingToken });
+    await expect(client().adopt(handle)).rejects.toMatchObject({ code: 'lock_lost', reason: 'not_held' });
+    await expect(second.release(name, lockToken)).rejects.toMatchObject({ code: 'not_held' });
     expect(adopted.remainingMs()).toBeGreaterThan(500_000);
     expect(adopted.remainingMs()).toBeLessThan(600_000);
     await adopted.release();
