@@ -7,17 +7,17 @@ export interface Abortable {
   aborted(): void;
 }
 
-class Listener extends Set<Abortable> {
+export class AbortListener extends Set<Abortable> {
   handleEvent(): void {
     for (const call of this) call.aborted();
   }
 }
 
-const listeners = new WeakMap<AbortSignal, Listener>();
+const listeners = new WeakMap<AbortSignal, AbortListener>();
 
 export function onAbort(signal: AbortSignal | undefined, call: Abortable): void {
   if (!signal) return;
-  const listener = listeners.get(signal) ?? new Listener();
+  const listener = listeners.get(signal) ?? new AbortListener();
   if (listener.add(call).size > 1) return;
   listeners.set(signal, listener);
   signal.addEventListener('abort', listener);

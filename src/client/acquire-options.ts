@@ -47,6 +47,9 @@ export const PACED = Symbol.for('holdfast.paced');
 /** The key of an option that only waiting groups set: when their wait ends, on the client's clock. */
 export const GROUP_WAIT_UNTIL = Symbol();
 
+/** The key of an option that only `once` sets: the `firing` and `keepMs` of the acquire's `Params`. */
+export const FIRING = Symbol();
+
 /**
  * The integer options that are sent to the service as they are, each with its minimum and maximum, in
  * their order on the wire. Validation and both transports are derived from this table.

@@ -5,12 +5,12 @@
 import { brand } from './brand.ts';
 import type { OpResponse, Holder } from './protocol/response.ts';
 
-/** Codes of the service, in the order of their numbers in the binary protocol. No code has the number 0. */
+/** Codes of the service, in the order of their numbers in the binary protocol. None has the number 0 or 30. */
 const CODES = (
   ' bad_request unauthenticated forbidden not_found method_not_allowed lock_held wait_timeout mode_conflict ' +
   'session_bound cancelled not_held session_ended too_large unsupported_media_type idempotency_mismatch ' +
   'rate_limited quota_exceeded queue_full internal shard_unavailable overloaded moving draining outcome_unknown ' +
-  'not_owner shards_refused shards_changed mixed_versions wrong_cluster'
+  'not_owner shards_refused shards_changed mixed_versions wrong_cluster  already_succeeded'
 ).split(' ');
 
 /**
@@ -18,7 +18,7 @@ const CODES = (
  * yields `status_<status>`.
  */
 export function codeOf(wire: number, status: number): string {
-  return CODES[wire] ?? `status_${status}`;
+  return wire === 0 ? '' : CODES[wire] || `status_${status}`;
 }
 
 /** Whether the same request may be sent again. */

@@ -212,12 +212,14 @@ export class Holdfast extends Locks implements AsyncDisposable {
    * as it has succeeded. If it throws, loses the lock or dies, the next caller runs it. Firings of one name
    * don't overlap.
    *
+   * Work that returns after it has noticed the abort of `lock.signal` or `options.signal` has failed, because it
+   * may have stopped early. It has noticed if it has read the aborted signal, or if a listener ran.
+   *
    * If the success can't be recorded, the call rejects with the code `not_recorded`. Such a firing can run
    * again, like one whose process dies right after its work.
    */
   async once<T>(name: string, key: string, options: OnceOptions, work: Work<T>): Promise<OnceResult<T>> {
-    const { owner } = this.#defaults.params;
-    return once(this, { name: this.#keeper.nameOf(name), key, owner }, options, work);
+    return once(this, name, key, options, work);
   }
 
   /** Reads the current state of a lock. */

@@ -423,6 +423,9 @@ function fieldsOf({ op, name, token, ttlMs, waitMs, params }: Call): Record<stri
     owner: (op === Op.acquire && params.owner) || undefined,
     mode: params.mode ? MODES[params.mode] : undefined,
     sessionId: params.sessionId || undefined,
+    firing: params.firing || undefined,
+    keepMs: params.keepMs || undefined,
+    outcome: params.outcome || undefined,
   };
   for (const option of INTEGER_OPTIONS) fields[option] = params[option] || undefined;
   return fields;

@@ -61,6 +61,9 @@ export const PENDING_TOKENS_MAX = 10_000;
 /** How many locks of a session are verified at a time, when they may have been forced out. */
 export const VERIFIES_MAX = 100;
 
+/** The service remembers this many of a job's last firings beyond the default keep. */
+export const FIRINGS_RETAINED = 100;
+
 // ---- contention
 
 /** Up to this many holders of a lock each hear of every waiter. */

@@ -47,6 +47,8 @@ export function traced<T>(
     try {
       return await run(span);
     } catch (error) {
+      // For `once`, that is the normal result of standing by.
+      if ((error as { code?: unknown })?.code === 'already_succeeded') throw error;
       span.recordException(error as Error);
       span.setStatus({ code: ERROR, message: String((error as Error)?.message) });
       throw error;

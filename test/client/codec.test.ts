@@ -130,6 +130,7 @@ test('the longest request fits into what is left of the buffer when a frame is f
       metadata: text(METADATA_CHARACTERS_MAX),
       sessionId: text(TOKEN_CHARACTERS_MAX),
       reason: text(OWNER_CHARACTERS_MAX),
+      firing: text(NAME_CHARACTERS_MAX),
     };
     writeCall(out, longest);
     expect(out.length).toBeLessThan(BUFFER_BYTES);

@@ -240,7 +240,8 @@ describe.each(Object.entries(TRANSPORTS))('over %s', (_, transport) => {
     const stage = stageOf({ timeoutMs: 1_000 });
     const { world, holdfast } = stage;
     const handle = (await stage.acquire(HOUR_MS)).detach();
-    stage.machine.jam = { endsAt: world.now + 100, deliversAt: 120_000 };
+    // The connections that the client tries within its timeout get stuck too.
+    stage.machine.jam = { endsAt: world.now + 1_500, deliversAt: 120_000 };
     await stage.errorOf(holdfast.adopt(handle));
     await settled(world, holdfast.watch('lock').next());
     await world.until(150_000);

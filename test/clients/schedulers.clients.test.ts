@@ -66,7 +66,7 @@ test.skipIf(goMissing)('cron', async () => {
   expect(workspace.read('done')).toBe('backup\n');
   // Cron would mail these lines.
   expect(replicas.map(({ stderr }) => stderr).join('')).not.toMatch(/channel=std/);
-  expect(await live.client().get('nightly#once=2027-01-31')).toMatchObject({ held: true });
+  expect(await live.client().once('nightly', '2027-01-31', {}, () => {})).toEqual({ ran: false });
 });
 
 test('node-cron', async () => {

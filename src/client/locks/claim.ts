@@ -7,17 +7,20 @@
  *     └─ deadline, `lost` event, 410 ─► lost: the signal aborts
  */
 import { Entry } from '../collections/heap.ts';
-import { errorOf, type HoldfastError, located, LockLostError, type LossReason } from '../errors.ts';
+import { errorOf, HoldfastError, located, LockLostError, type LossReason, quote } from '../errors.ts';
 import { RELEASE_RETRY_MS } from '../limits.ts';
 import * as Op from '../protocol/ops.ts';
 import type { OpResponse } from '../protocol/response.ts';
-import { type Call, FinalCall } from '../transport/call.ts';
+import { type Call, FinalCall, type Params, PLAIN_PARAMS } from '../transport/call.ts';
 import type { Keeper, Kept } from './keeper.ts';
 import { lossSignal, refresh } from './loss-signal.ts';
 import { callOnce } from './single-call.ts';
 
 /** The result of releasing a detached lock. */
 const DETACHED = Promise.resolve();
+
+const FAILED: Params = { ...PLAIN_PARAMS, outcome: 'failed' };
+const SUCCEEDED: Params = { ...PLAIN_PARAMS, outcome: 'succeeded' };
 
 export abstract class Claim implements Kept {
   readonly keeper: Keeper;
@@ -28,6 +31,8 @@ export abstract class Claim implements Kept {
   readonly due: Entry<Kept> = new Entry(this);
   deadline = 0;
   isInUse = false;
+  /** Whether the holder has learned of the loss in another way than by the signal. */
+  isLossNoticed = false;
   /** How many calls of `using` are working under the lock. */
   users = 0;
   mayBeDowngraded = false;
@@ -38,16 +43,19 @@ export abstract class Claim implements Kept {
   protected cause: HoldfastError | undefined;
   protected readonly releaseOp: number = Op.release;
   protected wasAcquireSentOnce = false;
+  /** What its release reports. A firing has failed unless `succeed` is called. */
+  #releaseParams: Params;
   #reason: LossReason | undefined;
   #loss: LockLostError | undefined;
   #release: Promise<void> | undefined;
   #signal: AbortSignal | undefined;
   #isDangerDue = false;
 
-  constructor(keeper: Keeper, { name, token }: Call) {
+  constructor(keeper: Keeper, { name, token, params }: Call) {
     this.keeper = keeper;
     this.name = name;
     this.token = token;
+    this.#releaseParams = params.firing ? FAILED : PLAIN_PARAMS;
     this.serial = keeper.add(this);
   }
 
@@ -109,6 +117,7 @@ export abstract class Claim implements Kept {
     );
     if (error && isGone(error.code)) this.lose(error.code);
     this.leftMs();
+    if (this.loss) this.isLossNoticed = true;
     if (this.loss ?? error) throw this.loss ?? error;
   }
 
@@ -123,11 +132,12 @@ export abstract class Claim implements Kept {
     if (this.#release) return this.#release;
     const { keeper } = this;
     const now = keeper.host.now();
-    const isRecord = keepMs > 0;
+    const isRecord = keepMs > 0 || this.#releaseParams === SUCCEEDED;
     if (this.leftMs(now) === 0 && !(isRecord && this.isInGrace)) return this.#releaseLost();
     const call = new Releasing(this, keepMs > 0 ? Op.renew : this.releaseOp, now + timeoutMs);
     const wasOver = this.isOver;
     call.ttlMs = keepMs;
+    if (keepMs === 0) call.params = this.#releaseParams;
     call.wasAcquireSentOnce = keepMs === 0 && this.wasAcquireSentOnce;
     this.#release = call.result;
     if (isRecord) {
@@ -141,6 +151,18 @@ export abstract class Claim implements Kept {
     if (!wasOver) this.#end();
     keeper.connection.submit(call);
     return call.result;
+  }
+
+  /** Releases a firing's claim with a success. It tries for as long as the claim would outlast an outage. */
+  async succeed(): Promise<void> {
+    if (!this.isInGrace) this.throwIfOver();
+    this.#releaseParams = SUCCEEDED;
+    await this.release(0, Math.max(this.keeper.timeoutMs, this.renewer.trustedTtlMs)).catch(
+      (cause: Error) => {
+        const message = `The work of ${quote(this.name)} has succeeded, but may run again, because that was not recorded: ${cause.message}`;
+        throw new HoldfastError('not_recorded', message, { cause });
+      },
+    );
   }
 
   #releaseLost(): Promise<void> {
@@ -174,6 +196,7 @@ export abstract class Claim implements Kept {
   notify(): void {
     const isDangerDue = this.#isDangerDue && !this.#release;
     this.#isDangerDue = false;
+    if (isDangerDue && this.#reason) this.isLossNoticed = true;
     if (isDangerDue) this.events!.dispatchEvent(new Event('danger'));
     if (this.#signal) refresh(this.#signal);
   }
@@ -190,7 +213,14 @@ export abstract class Claim implements Kept {
     // The end of a session releases all its locks.
     if (session?.isReleased) return;
     const giveUpAt = this.keeper.host.now() + RELEASE_RETRY_MS;
-    this.keeper.connection.abandon(this.releaseOp, this.name, this.token, giveUpAt, session);
+    this.keeper.connection.abandon(
+      this.releaseOp,
+      this.name,
+      this.token,
+      giveUpAt,
+      session,
+      this.#releaseParams,
+    );
   }
 }
 
@@ -207,8 +237,9 @@ class Releasing extends FinalCall {
 
   override responded(response: OpResponse): void {
     const { code } = response;
-    // If the release was sent more than once, an earlier copy may have ended the claim.
-    if (code === '' || (isGone(code) && this.sends > 1 && this.op !== Op.renew)) return this.#resolve();
+    // If the release was sent more than once, an earlier copy may have ended the claim. A record must be confirmed.
+    const isRecord = this.op === Op.renew || this.params === SUCCEEDED;
+    if (code === '' || (isGone(code) && this.sends > 1 && !isRecord)) return this.#resolve();
     this.failed(isGone(code) ? new LockLostError(this.name, code) : errorOf(response, this.name));
   }
 

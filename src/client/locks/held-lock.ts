@@ -32,12 +32,13 @@ export class HeldLock implements Lock {
 
   remainingMs(): number {
     this.#claim.isInUse = true;
-    return this.#claim.leftMs();
+    const leftMs = this.#claim.leftMs();
+    if (leftMs === 0) this.#claim.isLossNoticed = true;
+    return leftMs;
   }
 
   assertHeld(): void {
-    this.#claim.isInUse = true;
-    this.#claim.throwIfOver();
+    if (this.remainingMs() === 0) this.#claim.throwIfOver();
   }
 
   async renew(options: RenewOptions = {}): Promise<void> {

@@ -10,7 +10,7 @@ import type { Lock } from './lock.ts';
 import { type AcquireOptions, OPTION_NAMES } from '../acquire-options.ts';
 import { checkAcquireOptions, durationOf, wrong } from '../options.ts';
 import { type Tracer, traced, tracerOf } from '../tracing.ts';
-import { using, type UsingOptions, type Work } from './using.ts';
+import { checkWork, using, type UsingOptions, type Work } from './using.ts';
 
 /** @internal */
 export interface LockDefaults extends AcquireDefaults {
@@ -83,7 +83,7 @@ export class Locks {
    * `lock.signal`.
    */
   async using<T>(name: string, options: UsingOptions, work: Work<T>): Promise<T> {
-    if (typeof work !== 'function') throw wrong('the third argument of using', 'a function', work);
+    checkWork('the third argument of using', work);
     const source = {
       keeper: this.#keeper,
       isSession: this.#defaults.session !== undefined,

@@ -52,6 +52,7 @@ export class RenewingClaim extends Claim {
       this.expectTtl(ttlMs);
     }
     const error = await new Promise((done) => this.#send(ttlMs, metadata, done));
+    if (this.loss) this.isLossNoticed = true;
     if (this.loss ?? error) throw this.loss ?? error;
   }
 

@@ -28,6 +28,20 @@ export interface UsingOptions extends AcquireOptions {
 
 export type Work<T> = (lock: Lock) => Promise<T> | T;
 
+/** @internal */
+export function checkWork(argument: string, work: unknown): void {
+  if (typeof work !== 'function') throw wrong(argument, 'a function', work);
+  if (isGenerator(work))
+    throw badRequest(
+      `${argument} must not be a generator function, because calling it does not run its body`,
+    );
+}
+
+/** Whether this is a generator or a generator function, async or not. @internal */
+export function isGenerator(value: unknown): boolean {
+  return /^\[object (Async)?Generator(Function)?]$/.test(Object.prototype.toString.call(value));
+}
+
 /** The client or session that acquires the lock. @internal */
 export interface LockSource {
   readonly keeper: Keeper;

@@ -34,6 +34,11 @@ export const HAS_OPTIONAL = 2;
 export const WANTS_EVENTS = 4;
 /** In a release: no copy of the claim's acquire can still arrive. */
 export const SENT_ONCE = 16;
+/** In an acquire: a firing follows the strings. */
+export const HAS_FIRING = 32;
+/** In a release: the outcome of its firing. */
+export const SUCCEEDED = 32;
+export const FAILED = 64;
 
 /**
  * ---- fields of requests, in their order

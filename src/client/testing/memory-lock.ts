@@ -5,6 +5,7 @@ import { type Holder, type LockState, MODES } from '../protocol/response.ts';
 import { CONTENDED } from '../protocol/wire.ts';
 import type { Timer } from '../timers.ts';
 import type { Params } from '../transport/call.ts';
+import { MemoryFirings } from './memory-firings.ts';
 import { type MemoryRequest, type MemoryResponse, rejection, type Respond } from './messages.ts';
 
 /** The lifetime of a claim, or of a session and all its claims. */
@@ -37,6 +38,7 @@ export class MemoryLock {
   /** At most WAITERS_MAX. */
   readonly queue: Waiter[] = [];
   readonly watchers = new Set<Respond>();
+  readonly firings = new MemoryFirings();
   revision = 0;
   /** The end of the lock delay. */
   delayedUntil = 0;

@@ -1,5 +1,5 @@
 /**
- * The rules of the service, in memory: claims, queues, sessions and watches. It is handed a clock, knows
+ * The rules of the service, in memory: claims, firings, queues, sessions and watches. It is handed a clock, knows
  * no transport, and expects valid requests. The client's tests run against both this and the real server.
  *
  * Unlike the real service it forgets no name and no token, because it lives only as long as a test.
@@ -104,6 +104,7 @@ export class MemoryService {
       lock.subscribe(claim, request.listener);
       return respond(this.#grantOf(200, claim));
     }
+    if (this.#hasSucceeded(lock, request)) return respond(rejection('already_succeeded'));
     if (this.#ended.has(token)) return respond(rejection('not_held'));
     if (params.sessionId && !this.#sessions.has(params.sessionId)) return respond(rejection('session_ended'));
     const conflict = lock.conflictWith(params);
@@ -139,6 +140,7 @@ export class MemoryService {
     const fencingToken = ++this.#fencingToken;
     const claim: Claim = { lock, token, params, fencingToken, expiry, metadata: params.metadata, listener };
     lock.add(claim);
+    if (params.firing) lock.firings.begin(token, params);
     this.#claims.add(params.sessionId, claim);
     respond({ ...this.#grantOf(201, claim), waitedMs: Math.floor(this.#clock.now() - receivedAt) });
   }
@@ -179,13 +181,16 @@ export class MemoryService {
     return this.#grantOf(200, claim);
   }
 
-  #release(lock: MemoryLock, { token }: MemoryRequest): MemoryResponse {
+  #release(lock: MemoryLock, { token, params: { outcome } }: MemoryRequest): MemoryResponse {
     const claim = lock.claimOf(token);
+    const isRecorded = outcome !== '' && lock.firings.end(token, outcome, this.#clock.now());
+    if (isRecorded) this.#dismissWaiters(lock);
     const waiter = !claim && lock.queue.find((one) => one.request.token === token);
     if (claim) this.#end(lock, [claim], RELEASED);
     else if (waiter) this.#withdraw(lock, waiter, 'cancelled');
+    else if (isRecorded) this.#serveQueue(lock);
     this.#ended.add(token);
-    return claim || waiter ? { status: 204 } : rejection('not_held');
+    return claim || waiter || isRecorded ? { status: 204 } : rejection('not_held');
   }
 
   #verify(lock: MemoryLock, { token, params }: MemoryRequest): MemoryResponse {
@@ -217,6 +222,19 @@ export class MemoryService {
       this.#clock.after(params.lockDelayMs, () => this.#serveQueue(lock));
     }
     this.#serveQueue(lock);
+  }
+
+  // ---- firings
+
+  #hasSucceeded({ firings }: MemoryLock, { params }: MemoryRequest): boolean {
+    return firings.hasSucceeded(params.firing, this.#clock.now());
+  }
+
+  #dismissWaiters(lock: MemoryLock): void {
+    for (const waiter of lock.queue.filter(({ request }) => this.#hasSucceeded(lock, request))) {
+      this.#dequeue(lock, waiter);
+      waiter.respond(rejection('already_succeeded'));
+    }
   }
 
   // ---- queues

@@ -36,6 +36,7 @@ const STATUSES = {
   mode_conflict: 409,
   session_bound: 409,
   cancelled: 409,
+  already_succeeded: 409,
   not_held: 410,
   session_ended: 410,
   queue_full: 429,

@@ -21,7 +21,14 @@ export interface Params extends Readonly<Record<IntegerOption, number>> {
   readonly reason: string;
   /** For an adopt: the handle's lock token, which the call's token replaces. */
   readonly oldToken: string;
+  /** For an acquire: the key of its firing or empty, and how long a success is remembered or 0. */
+  readonly firing: string;
+  readonly keepMs: number;
+  /** For the release of a firing's claim. */
+  readonly outcome: Outcome;
 }
+
+export type Outcome = '' | 'succeeded' | 'failed';
 
 export const PLAIN_PARAMS: Params = {
   ...(Object.fromEntries(INTEGER_OPTIONS.map((name) => [name, 0])) as Record<IntegerOption, number>),
@@ -32,6 +39,9 @@ export const PLAIN_PARAMS: Params = {
   fencingToken: 0,
   reason: '',
   oldToken: '',
+  firing: '',
+  keepMs: 0,
+  outcome: '',
 };
 
 let calls = 0;

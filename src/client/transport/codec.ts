@@ -52,6 +52,14 @@ export function writeCall(out: Writer, call: Call): void {
   if (call.wasAcquireSentOnce) flags |= Wire.SENT_ONCE;
   writeBody(out, call, fields);
   const { view } = out;
+  if (params.outcome) flags |= params.outcome === 'succeeded' ? Wire.SUCCEEDED : Wire.FAILED;
+  if (params.firing) {
+    flags |= Wire.HAS_FIRING;
+    const keyLength = out.text(params.firing);
+    view.setUint32(out.length, params.keepMs, true);
+    view.setUint16(out.length + 4, keyLength, true);
+    out.length += 6;
+  }
   view.setUint16(start, out.length - start, true);
   view.setUint8(start + 2, op);
   view.setUint8(start + 3, flags);
@@ -104,8 +112,7 @@ export function readResponses(frame: Uint8Array, response: OpResponse, take: (id
     next += size;
     const id = reader.u32();
     response.status = reader.u16();
-    const wire = reader.u8();
-    response.code = wire === 0 ? '' : codeOf(wire, response.status);
+    response.code = codeOf(reader.u8(), response.status);
     const sections = reader.u8();
     readSections(reader, response, sections);
     response.forced = undefined;

@@ -12,7 +12,7 @@
  *   any ─close─► closing: only releases and the renewals of locks in use go on ─► closed
  */
 import type { OpResponse } from '../protocol/response.ts';
-import { BackgroundCall, type Call, FinalCall, isThrottled, isUnconfirmed } from './call.ts';
+import { BackgroundCall, type Call, FinalCall, isThrottled, isUnconfirmed, PLAIN_PARAMS } from './call.ts';
 import { lightest } from './dialing/choice.ts';
 import type { Cluster } from './dialing/cluster.ts';
 import { backoffMs, Dialer, type Servers } from './dialing/dialer.ts';
@@ -202,9 +202,17 @@ export class Connection {
    * Ends any claim, wait or session that the token may belong to. Tries until `giveUpAt`, and for as long as
    * the claim's session lives, whose keep-alives would otherwise renew it for ever.
    */
-  abandon(op: number, name: string, token: string, giveUpAt: number, session?: { leftMs(): number }): void {
+  abandon(
+    op: number,
+    name: string,
+    token: string,
+    giveUpAt: number,
+    session?: { leftMs(): number },
+    params = PLAIN_PARAMS,
+  ): void {
     const send = (until: number, pauseMs: number): void => {
       const call = new BackgroundCall(op, name, token, until);
+      call.params = params;
       const retry = (): unknown => session?.leftMs() && send(this.#host.now() + session.leftMs(), TICK_MS);
       call.failed = retry;
       call.responded = ({ status }) => status >= 429 && retry();

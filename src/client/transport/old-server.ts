@@ -12,7 +12,8 @@ export function lackOf(link: Link, call: Call, { status }: OpResponse): Holdfast
   return feature ? tooOld(feature, link.url) : undefined;
 }
 
-function newFeatureOf({ lacksEvents }: Link, { op }: Call): string | undefined {
+function newFeatureOf({ lacksEvents }: Link, { op, params }: Call): string | undefined {
+  if (params.firing) return 'once';
   if (op === Op.adopt) return 'adopt';
   return lacksEvents && op >= Op.sessionOpen && op <= Op.sessionEnd ? 'sessions over HTTP' : undefined;
 }

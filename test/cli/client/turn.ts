@@ -13,6 +13,10 @@ async function outcomeOf(started: Started): Promise<{ code: number | null; outpu
   return { code: (await started.exited).code, output: started.stdout + started.stderr };
 }
 
+async function firingsOf(name: string): Promise<unknown> {
+  return ((await (await fetch(`${live.server.url}/v1/jobs/${name}`)).json()) as { firings: unknown }).firings;
+}
+
 function untilQueued(name: string, count: number): Promise<unknown> {
   const client = live.client();
   return until(async () => (await client.get(name)).queueLength === count);
@@ -37,8 +41,27 @@ describe.concurrent('the wait of holdfast run', () => {
     ]);
     const client = live.client();
     expect(await client.get('firing')).toMatchObject({ held: false, queueLength: 0 });
-    const [{ expiresInMs }] = (await client.get('firing#once=monday')).holders;
-    expect(Math.ceil(expiresInMs / 3_600_000)).toBe(1);
+    expect(await firingsOf('firing')).toMatchObject([{ key: 'monday', outcome: 'succeeded', attempts: 2 }]);
+  });
+
+  it('--once forgets a success after --keep', async () => {
+    const job = () => outcomeOf(start('kept', '--once', 'monday', '--keep', '1s', '--', 'echo', 'ran'));
+    expect(await job()).toEqual({ code: 0, output: 'ran\n' });
+    await until(async () => (await job()).output === 'ran\n');
+  });
+
+  it.for([
+    ['SIGTERM', 'failed'],
+    ['SIGINT', 'failed'],
+    ['SIGUSR1', 'succeeded'],
+  ] as const)('--once records a command that exits with 0 after %s as %s', async ([signal, outcome]) => {
+    const script = 'trap "exit 0" TERM INT USR1; echo ready; while :; do sleep 0.1; done';
+    const job = start(signal, '--once', 'monday', '--', 'sh', '-c', script);
+    await job.waitForOutput(/ready/);
+    job.signal(signal);
+    expect(await job.exited).toMatchObject({ code: 0 });
+    expect(await firingsOf(signal)).toMatchObject([{ outcome }]);
+    expect(job.stderr.includes('the firing has failed')).toBe(outcome === 'failed');
   });
 
   it.for([

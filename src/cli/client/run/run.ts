@@ -8,10 +8,10 @@
  * The command and its descendants are gone before the lock expires.
  */
 import { closeSync } from 'node:fs';
-import { setTimeout as pause } from 'node:timers/promises';
+import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
 import { aborted } from 'node:util';
 import { type Holdfast, type Lock, LockLostError } from '../../../client/index.ts';
-import type { Firing } from '../../../client/once.ts';
+import { recordSuccess } from '../../../client/once.ts';
 import { Command } from './command.ts';
 import type { Selection } from './descendants.ts';
 import type { Ending } from '../ending.ts';
@@ -22,7 +22,7 @@ import { findProcess } from './process-table.ts';
 import { explained, openClient, type ServiceFlags } from '../service.ts';
 import { Signals } from './signals.ts';
 import { printable, quoted, showDuration } from '../text.ts';
-import { awaitTurn, type Say, type Turn, type TurnFlags } from './turn.ts';
+import { awaitTurn, type Say, type TurnFlags } from './turn.ts';
 
 export interface RunFlags extends ServiceFlags, TurnFlags {
   /** In milliseconds. */
@@ -58,12 +58,12 @@ export async function run(name: string, words: readonly string[], flags: RunFlag
   const signals = new Signals(inheritance);
   let ending: Ending = { exitCode: 0 };
   try {
-    const turn = await awaitTurn(client, name, flags, signals.withdrawn, say);
+    const lock = await awaitTurn(client, name, flags, signals.withdrawn, say);
     await Promise.all([signals.ready(), command.ready]);
     // The signal may have arrived together with the grant.
     signals.withdrawn.throwIfAborted();
     const job = { inheritance, command, signals, session };
-    if (turn) ending = await new Holding(turn, job, flags, say).run();
+    if (lock) ending = await new Holding(lock, job, flags, say).run();
     else await leaveQueue(client);
     // A Ctrl-C between the end of the command and now was meant for the caller's script.
     const late = await signals.withdrawal;
@@ -93,16 +93,14 @@ async function leaveQueue(client: Holdfast): Promise<void> {
 
 class Holding {
   private readonly lock: Lock;
-  private readonly firing: Firing | undefined;
   private readonly job: Job;
   private readonly flags: RunFlags;
   private readonly say: Say;
   private readonly graceMs: number;
   private readonly guarding: Guarding;
 
-  constructor({ lock, firing }: Turn, job: Job, flags: RunFlags, say: Say) {
+  constructor(lock: Lock, job: Job, flags: RunFlags, say: Say) {
     this.lock = lock;
-    this.firing = firing;
     this.job = job;
     this.flags = flags;
     this.say = say;
@@ -119,7 +117,7 @@ class Holding {
   async run(): Promise<Ending> {
     const { signals, inheritance } = this.job;
     const { lostExitCode } = this.flags;
-    const { ending, survivors } = await this.runCommand();
+    const { ending, wasStopped, survivors } = await this.runCommand();
     const isLost = this.isLost;
     await this.guarding.stop();
     if (ending?.problem) this.say(`${printable(String(inheritance.words[0]))} ${ending.problem}`);
@@ -130,16 +128,19 @@ class Holding {
       return { exitCode: lostExitCode };
     }
     if (unkillable) this.say(unkillable);
-    const wasHeld = await (ending.exitCode === 0 ? this.finishSuccess() : this.release());
+    const wasHeld = await (ending.exitCode === 0 ? this.finishSuccess(wasStopped) : this.release());
     return wasHeld ? signals.endingAfter(ending) : { exitCode: lostExitCode };
   }
 
   /** Returns false if the lock turns out to have been lost. */
-  private async finishSuccess(): Promise<boolean> {
-    const { keep } = this.flags;
-    if (this.firing) {
-      await this.recordSuccess(this.firing);
-      await this.release();
+  private async finishSuccess(wasStopped = false): Promise<boolean> {
+    const { keep, once } = this.flags;
+    if (once !== undefined && wasStopped) {
+      this.say('the command got a signal to stop, so the firing has failed and can run again');
+      return this.release();
+    }
+    if (once !== undefined) {
+      await this.recordSuccess();
       return true;
     }
     if (keep === undefined) return this.release();
@@ -147,9 +148,9 @@ class Holding {
   }
 
   /** In an outage the record is tried for a whole TTL, which a signal cuts short. */
-  private async recordSuccess(firing: Firing): Promise<void> {
+  private async recordSuccess(): Promise<void> {
     const problem = await Promise.race([
-      firing.recordSuccess(this.lock).catch((error: Error) => error.message),
+      recordSuccess(this.lock).catch((error: Error) => error.message),
       aborted(this.job.signals.withdrawn, this).then(() =>
         pause(RELEASE_MS, 'the command has succeeded, but may run again, because that was not recorded'),
       ),
@@ -168,7 +169,7 @@ class Holding {
   }
 
   /** `ending` is absent if the lock was lost before the command started. */
-  private async runCommand(): Promise<{ ending?: Ending; survivors: number[] }> {
+  private async runCommand(): Promise<{ ending?: Ending; wasStopped?: boolean; survivors: number[] }> {
     if (this.isLost) return { survivors: [] };
     const { command, signals } = this.job;
     const { name, fencingToken, signal } = this.lock;
@@ -185,7 +186,9 @@ class Holding {
     command.proceed();
     const ending = await ended;
     signals.passTo(undefined);
-    return { ending, survivors: await this.endLeftovers(pid) };
+    // A signal to the whole group may be handled just after the exit that it has caused.
+    await nextTurn();
+    return { ending, wasStopped: signals.hasEndingSignal, survivors: await this.endLeftovers(pid) };
   }
 
   /** Ends what the command has left running. Returns the pids of processes that can't be killed. */

@@ -1,8 +1,7 @@
 /** Waits until it is the turn of `holdfast run`, and says whom it waits for. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { type Holdfast, type Lock, UnavailableError } from '../../../client/index.ts';
-import { markerOf } from '../../../client/marker.ts';
-import { Firing } from '../../../client/once.ts';
+import { acquireFiring } from '../../../client/once.ts';
 import { defaultOwner, modeOf } from '../service.ts';
 import { quoted } from '../text.ts';
 
@@ -19,12 +18,6 @@ export interface TurnFlags {
   readonly once?: string;
 }
 
-export interface Turn {
-  readonly lock: Lock;
-  /** Present with `--once`. */
-  readonly firing?: Firing;
-}
-
 export type Say = (message: string) => void;
 
 /** After the lock is lost, it is not granted again for this long, which leaves time to kill the command. */
@@ -37,7 +30,7 @@ export async function awaitTurn(
   flags: TurnFlags,
   withdrawn: AbortSignal,
   say: Say,
-): Promise<Turn | undefined> {
+): Promise<Lock | undefined> {
   const { ttl, wait, keep, once, limit, permits } = flags;
   const mode = modeOf(flags);
   const options = { ttlMs: ttl, owner: flags.owner ?? defaultOwner(), lockDelayMs: LOCK_DELAY_MS };
@@ -45,12 +38,10 @@ export async function awaitTurn(
   const signal = AbortSignal.any([withdrawn, ended.signal]);
   try {
     if (once !== undefined) {
-      const marker = await markerOf(name, once);
-      const firing = new Firing(client, name, marker, { ...options, waitMs: wait, keepMs: keep, signal });
+      const acquiring = acquireFiring(client, name, once, { ...options, waitMs: wait, keepMs: keep, signal });
       // Cron mails any output, and standing by is the normal case there.
       if (process.stderr.isTTY && wait !== 0) void announceWait(client, name, signal, say);
-      const lock = await firing.awaitTurn();
-      return lock && { lock, firing };
+      return await acquiring;
     }
     const waitMs = wait ?? (keep === undefined ? Infinity : 0);
     // Without a limit of its own, the wait would hide a wrong address for ever.
@@ -59,7 +50,7 @@ export async function awaitTurn(
     }
     const acquiring = client.acquire(name, { ...options, waitMs, mode, limit, permits, signal });
     if (waitMs > 0) void announceWait(client, name, signal, say);
-    return { lock: await acquiring };
+    return await acquiring;
   } finally {
     ended.abort();
   }

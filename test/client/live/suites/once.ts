@@ -37,19 +37,16 @@ describe.concurrent.each([
       ...Array(3).fill('{"ran":false}'),
       '{"ran":true,"value":7}',
     ]);
-    expect((await client().get(`${name}#once=monday`)).holders).toMatchObject([{ owner: 'web' }]);
   });
 
-  test('a caller leaves the queue when the firing is done, or its signal aborts', async () => {
+  test('a caller leaves the queue when its signal aborts', async () => {
     const [holdfast, name] = [client(), named('queue')];
     const stop = new AbortController();
     await using _ = await holdfast.acquire(name);
-    const standby = holdfast.once(name, 'monday', {}, never);
-    const cancelled = holdfast.once(name, 'tuesday', { signal: stop.signal }, never).catch(String);
-    await untilQueued(holdfast, name, 2);
-    await holdfast.acquire(`${name}#once=monday`);
+    const cancelled = holdfast.once(name, 'monday', { signal: stop.signal }, never).catch(String);
+    await untilQueued(holdfast, name, 1);
     stop.abort('stopped');
-    expect([await standby, await cancelled]).toEqual([{ ran: false }, 'stopped']);
+    expect(await cancelled).toBe('stopped');
     await untilQueued(holdfast, name, 0);
   });
 
@@ -57,13 +54,13 @@ describe.concurrent.each([
     const [holdfast, other] = [client(), client()];
     const [firing, kept] = [named('closing'), named('kept')];
     const work = vi.fn(untilClosed);
-    const results = Promise.all([
-      holdfast.once(firing, 'monday', {}, work),
-      holdfast.using(kept, { keepMs: 600_000 }, work),
-    ]);
-    await until(() => work.mock.calls.length === 2, EVENTUALLY);
-    await holdfast.close({ graceMs: 600_000 });
-    expect(await results).toEqual([{ ran: true, value: 'finished' }, 'finished']);
+    const keeping = holdfast.using(kept, { keepMs: 600_000 }, work);
+    await until(() => work.mock.calls.length === 1, EVENTUALLY);
+    const result = await holdfast.once(firing, 'monday', {}, () => {
+      void holdfast.close({ graceMs: 600_000 });
+      return keeping;
+    });
+    expect(result).toEqual({ ran: true, value: 'finished' });
     expect(await other.once(firing, 'monday', {}, never)).toEqual({ ran: false });
     expect((await other.get(kept)).holders[0].expiresInMs).toBeGreaterThan(300_000);
   });
@@ -77,16 +74,79 @@ describe('once with the fake service', () => {
     return service;
   }
 
-  test('a success is remembered for 24 hours', async () => {
+  test('a success is remembered for 24 hours, and while it is among the last 100', async () => {
     const holdfast = start().client();
+    await holdfast.once('weekly', 'first', {}, () => {});
     await holdfast.once('report', 'monday', {}, () => {});
+    for (let i = 0; i < 100; i++) await holdfast.once('report', String(i), {}, () => {});
     await vi.advanceTimersByTimeAsync(86_399_000);
     expect(await holdfast.once('report', 'monday', {}, never)).toEqual({ ran: false });
     await vi.advanceTimersByTimeAsync(1_000);
     expect(await holdfast.once('report', 'monday', {}, () => 1)).toEqual({ ran: true, value: 1 });
+    expect(await holdfast.once('weekly', 'first', {}, never)).toEqual({ ran: false });
   });
 
-  test("the client's place and a place in the name lead to one marker", async () => {
+  /** Each gets a signal, and a function that aborts it. */
+  type Steps = (signal: AbortSignal, abort: () => void) => unknown;
+  const listener = (): void => {};
+  const reactions: [what: string, isInterrupted: boolean, steps: Steps][] = [
+    ['ignores the signal', false, (_, abort) => abort()],
+    ['reads it only before the abort', false, (signal, abort) => signal.aborted || abort()],
+    [
+      'has stopped listening',
+      false,
+      (signal, abort) => {
+        signal.addEventListener('abort', listener);
+        signal.removeEventListener('abort', listener);
+        abort();
+      },
+    ],
+    ['reads the aborted signal', true, (signal, abort) => [abort(), signal.aborted]],
+    ['reads its reason', true, (signal, abort) => [abort(), signal.reason]],
+    [
+      'listens',
+      true,
+      (signal, abort) => [signal.addEventListener('abort', listener, { once: true }), abort()],
+    ],
+    ['derives a signal', true, (signal, abort) => [AbortSignal.any([signal]), abort()]],
+  ];
+
+  describe.each(['close', 'signal'])('at an abort by %s', (cause) => {
+    test.each(reactions)('work that %s is interrupted: %s', async (_, isInterrupted, steps) => {
+      const service = start();
+      const [holdfast, stop] = [service.client(), new AbortController()];
+      const result = holdfast.once('report', 'monday', { signal: stop.signal }, (lock) =>
+        cause === 'close'
+          ? steps(lock.signal, () => void holdfast.close())
+          : steps(stop.signal, () => stop.abort({ reason: 'stopped' })),
+      );
+      const failure = { reason: cause === 'close' ? 'closed' : 'stopped' };
+      expect(await result.catch((error) => error)).toMatchObject(isInterrupted ? failure : { ran: true });
+      expect((await service.client().once('report', 'monday', {}, () => {})).ran).toBe(isInterrupted);
+    });
+  });
+
+  test('work that sees no time left after a close is interrupted', async () => {
+    const holdfast = start().client();
+    const result = holdfast.once('report', 'monday', {}, (lock) => [holdfast.close(), lock.remainingMs()]);
+    await expect(result).rejects.toMatchObject({ code: 'lock_lost', reason: 'closed' });
+  });
+
+  test('a generator is rejected, because its body does not run', async () => {
+    const holdfast = start().client();
+    for (const steps of [function* () {}, async function* () {}]) {
+      const calls = [
+        holdfast.once<unknown>('report', 'monday', {}, steps),
+        holdfast.once('report', 'monday', {}, () => steps()),
+        holdfast.using<unknown>('other', {}, steps),
+      ];
+      const codes = await Promise.all(calls.map((call) => call.catch(({ code }) => code)));
+      expect(codes).toEqual(Array(3).fill('bad_request'));
+    }
+    expect(await holdfast.once('report', 'monday', {}, () => 1)).toMatchObject({ ran: true });
+  });
+
+  test("the client's place and a place in the name lead to one job", async () => {
     const service = start();
     await service.client({ place: 'eu' }).once('report', 'monday', {}, () => {});
     expect(await service.client().once('@eu:report', 'monday', {}, never)).toEqual({ ran: false });
