@@ -85,6 +85,7 @@ def name_of(template: str, value: object) -> str:
     [
         ("{v}", [1, "é", None, (True, 1.5, b"a")], "[1, 'é', None, (True, 1.5, b'a')]"),
         ("{v:04d}", 7, "0007"),
+        ("{v:.0f} {v!s}", 7.0, "7 7.0"),
         ("{v}", Decimal("1.50"), "1.50"),
         ("{v}", UUID(int=1), "00000000-0000-0000-0000-000000000001"),
         ("{v:%Y-%m}", date(2027, 1, 2), "2027-01"),
@@ -131,8 +132,8 @@ def test_what_cannot_be_judged_is_accepted_with_one_warning(
     assert caplog.text.count("name of a lock") == 1
 
 
-@pytest.mark.parametrize("value", [{1, 9}, frozenset("ab"), object(), iter([]), name_of])
-def test_sets_and_addresses_are_rejected_at_any_depth(value: object) -> None:
+@pytest.mark.parametrize("value", [{1, 9}, frozenset("ab"), {"a": 1, "b": 2}, object(), iter([]), name_of])
+def test_sets_dicts_and_addresses_are_rejected_at_any_depth(value: object) -> None:
     for wrapped in (value, (value,), [Box(Pair(value))], {"a": Slotted(value)}, SimpleNamespace(a=value)):
         for template in ("{v}", "{v!s}", "{v!r}"):
             with pytest.raises(BadRequestError, match=r"use an attribute.*changes the name"):
@@ -148,3 +149,8 @@ def test_an_enum_keeps_its_name(value: Enum) -> None:
     with pytest.raises(BadRequestError, match="value, which keeps the name"):
         name_of("{v}", value)
     assert name_of("{v.value}", value) == format(value)
+
+
+def test_a_float_that_equals_an_int_needs_a_format() -> None:
+    with pytest.raises(BadRequestError, match=r"42\.0 equals 42"):
+        name_of("{v}", 42.0)

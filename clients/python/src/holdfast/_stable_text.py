@@ -64,13 +64,16 @@ def check_field(value: object, conversion: str | None) -> None:
         return
     if not isinstance(value, str | bytes) and ADDRESS.search(text):
         raise unstable(f"the text of a value of type {kind} contains a memory address")
-    if _shows_set(value, text):
+    if _shows_unordered(value, text):
         instead = "an attribute such as an id, or sorted() in a naming function"
-        raise unstable("the order of a set differs between processes", instead)
+        raise unstable("equal sets and dicts can show their items in different orders", instead)
     _warn_once(f"a value of type {unknown.__module__}.{unknown.__qualname__}")
 
 
 def check_format(value: object, spec: str) -> None:
+    if isinstance(value, float) and value.is_integer() and not spec:
+        reason = f"the float {value} equals {int(value)}, but would name another lock"
+        raise unstable(reason, "an int, a format such as :.0f, or !s to keep the name")
     if not _NUMERIC_TIME.fullmatch(spec) if isinstance(value, date | time) else spec.endswith("n"):
         _warn_once(f"the format {spec!r}, which depends on the locale or the system")
 
@@ -125,14 +128,16 @@ def _standard_parts_of(value: Any, text: str) -> Iterable[object] | None:
     return parts.values() if text == f"{title}({shown})" else None
 
 
-def _shows_set(value: object, text: str) -> bool:
-    """Whether the text has the standard repr() of a set among the value's items and attributes."""
+def _shows_unordered(value: Any, text: str) -> bool:
+    """Whether the text has the standard repr() of a set, or of a dict with several items, in the value."""
     if "{" not in text and "set()" not in text:
         return False
     unvisited, seen = deque([value]), {id(value): value}
     while unvisited and len(seen) < limits.NAME_PARTS_MAX:
         one = unvisited.popleft()
-        if type(one).__repr__ in (set.__repr__, frozenset.__repr__) and repr(one) in text:
+        show: object = type(one).__repr__
+        is_unordered = show in (set.__repr__, frozenset.__repr__) or (show is dict.__repr__ and len(one) > 1)
+        if is_unordered and repr(one) in text:
             return True
         for part in _references_of(one):
             if type(part) not in _SCALARS and id(part) not in seen:
