@@ -24,6 +24,18 @@ const EVERY_TWO_SECONDS = '*/2 * * * * *';
 /** Takes the firing as its argument. */
 const ATTEMPT = 'mkdir "failed-$1" 2>/dev/null && exit 1; echo "$1" >>done';
 
+/** Time zones, each with a day shortly before its clocks change, if they ever do. */
+const CLOCK_CHANGES = [
+  ['Europe/Berlin', '2027-03-26'],
+  ['Europe/Berlin', '2027-10-29'],
+  ['Europe/Helsinki', '2027-03-26'],
+  ['Europe/Helsinki', '2027-10-29'],
+  ['America/New_York', '2027-03-12'],
+  ['America/New_York', '2027-11-05'],
+  ['Asia/Kolkata', '2027-03-26'],
+  ['Pacific/Kiritimati', '2027-03-26'],
+];
+
 /** Returns the code under a heading, after replacing its schedule. */
 async function recipe(heading: string, changes: Record<string, string>): Promise<string> {
   const page = await readFile(join(ROOT, 'docs/guides/recipes.md'), 'utf8');
@@ -82,32 +94,66 @@ test('node-cron', async () => {
   await expectOncePerFiring(workspace, [process.execPath, 'main.js']);
 });
 
+/** Returns the variables with which Python finds the client and these packages. */
+async function pythonWith(...names: string[]): Promise<{ PYTHONPATH: string } | undefined> {
+  const paths = await Promise.all(names.map(async (name) => (await providePython(name))?.['PYTHONPATH']));
+  if (paths.includes(undefined)) return undefined;
+  return { PYTHONPATH: [join(PYTHON_CLIENT, 'src'), ...paths].join(delimiter) };
+}
+
 test.skipIf(pythonMissing)('APScheduler', async ({ skip }) => {
   const workspace = newWorkspace();
-  const env = (await providePython('apscheduler==3.11.4')) ?? skip();
-  const changes = { 'minute=0': 'second="*/2"', 'minutes=30': 'seconds=1', '"report",': '"python-report",' };
+  const variables = (await pythonWith('apscheduler==3.11.4')) ?? skip();
+  const changes = { 'minute=0': 'second="*/2"', '"report",': '"python-report",' };
   await writeFile(join(workspace.path, 'main.py'), await recipe('With APScheduler', changes));
   const report = `import subprocess
 def send_report(due, lock): subprocess.run(["./attempt", str(round(due.timestamp() * 1000))], check=True)`;
   await writeFile(join(workspace.path, 'report.py'), report);
-  const PYTHONPATH = [join(PYTHON_CLIENT, 'src'), env['PYTHONPATH']].join(delimiter);
-  await expectOncePerFiring(workspace, [PYTHON, '-B', 'main.py'], { PYTHONPATH });
+  await expectOncePerFiring(workspace, [PYTHON, '-B', 'main.py'], variables);
+});
+
+test.skipIf(pythonMissing).for([
+  ['APScheduler', 'apscheduler==3.11.4'],
+  ['Celery beat', 'celery==5.7.0', 'time-machine==3.6.0'],
+])('%s, when the clocks change and machines are late', async ([scheduler, ...needed], { skip }) => {
+  const { path } = newWorkspace();
+  const variables = (await pythonWith(...needed)) ?? skip();
+  await writeFile(join(path, 'recipe.py'), await recipe(`With ${scheduler}`, {}));
+  const script = join(import.meta.dirname, 'clock_changes.py');
+  await run(path, [PYTHON, script, scheduler, JSON.stringify(CLOCK_CHANGES)], variables);
 });
 
 test.skipIf(goMissing)('gocron', async () => {
   const workspace = newWorkspace();
   const { path } = workspace;
   const changes = {
-    '"0 * * * *", false': `"${EVERY_TWO_SECONDS}", true`,
-    'time.Hour': '2 * time.Second',
+    '0 * * * *': EVERY_TWO_SECONDS,
+    'cron.ParseStandard(':
+      'cron.NewParser(cron.Second | cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow).Parse(',
+    'hourly, false': 'hourly, true',
     '"report",': '"go-report",',
   };
   const program = `package main
-    import ("context"; "fmt"; "log/slog"; "os/exec"; "time"; "github.com/go-co-op/gocron/v2"; "holdfast.example/holdfast")
+    import ("context"; "fmt"; "log/slog"; "os/exec"; "time"; "github.com/go-co-op/gocron/v2"
+      "github.com/robfig/cron/v3"; "holdfast.example/holdfast")
     func sendReport(ctx context.Context, due time.Time) error {
       return exec.CommandContext(ctx, "./attempt", fmt.Sprint(due.UnixMilli())).Run()
     }
-    func start(client *holdfast.Client) error {\n${await recipe('With gocron', changes)}return nil }
+    func start(client *holdfast.Client) error {\n${await recipe('With gocron', changes)}
+      for _, change := range [][]string{${CLOCK_CHANGES.map(([zone, day]) => `{"${zone}", "${day}"}`).join()}} {
+        zone, day := change[0], change[1]
+        for _, times := range []string{"0 * * * *", "0 1 * * *", "30 2 * * *", "0 3 * * 0"} {
+          schedule, _ := cron.ParseStandard("CRON_TZ=" + zone + " " + times)
+          start, _ := time.Parse(time.DateOnly, day)
+          for due := schedule.Next(start); due.Sub(start) < 96*time.Hour; due = schedule.Next(due) {
+            for _, now := range []time.Time{due, schedule.Next(due).Add(-time.Second)} {
+              if got := latestFiring(schedule, now); !got.Equal(due) { return fmt.Errorf("%s %s: %v at %v", zone, times, got, now) }
+            }
+          }
+        }
+      }
+      return nil
+    }
     func main() {
       client, _ := holdfast.New("${live.server.url}")
       if err := start(client); err != nil { panic(err) }
