@@ -190,7 +190,7 @@ func (a *acquiring) letGo() {
 	case a.session != nil:
 		a.session.abandonMember(a.Name, a.LockToken)
 	default:
-		a.client.conn.abandon(a.Name, a.token(), millis(a.TTLMs))
+		a.client.conn.abandon(releaseOf(a.Name, a.token()), millis(a.TTLMs))
 	}
 }
 
@@ -211,6 +211,8 @@ func (a *acquiring) decide(m *message) {
 		a.granted(m)
 	case m.Code == "not_held" && a.Op == "adopt":
 		a.finish(lostError(a.Name, m.Code, nil))
+	case m.isUnknown("firing"):
+		a.end(tooOld("once"))
 	case m.isUnknown("op"):
 		a.end(tooOld(a.Op))
 	case m.Code == "not_held" && time.Now().Before(a.giveUpAt):

@@ -2,6 +2,7 @@ package holdfast
 
 import (
 	"context"
+	"errors"
 	"reflect"
 	"time"
 )
@@ -33,7 +34,7 @@ func (l *Lock) Renew(ctx context.Context, options ...AcquireOption) error {
 	}
 	c := &change{call: call{request: l.renewRequest(), giveUpAt: time.Now().Add(l.client.conn.timeout)}}
 	c.TTLMs, c.Metadata = p.TTLMs, p.Metadata
-	return l.client.await(ctx, func(finish func(*Error)) {
+	err = l.client.await(ctx, func(finish func(*Error)) {
 		c.finish = finish
 		if l.check(time.Now()) == 0 {
 			finish(lostError(l.name, l.ended, l.failure))
@@ -41,6 +42,10 @@ func (l *Lock) Renew(ctx context.Context, options ...AcquireOption) error {
 			l.sendChange()
 		}
 	}, func() { l.cancelChange(c) })
+	if errors.Is(err, ErrLockLost) {
+		l.mayHaveNoticed.Store(true)
+	}
+	return err
 }
 
 // sendChange sends the oldest change. Like the methods below, it needs the mutex.

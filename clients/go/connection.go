@@ -225,15 +225,15 @@ func (c *connection) calls() []*call {
 	return calls
 }
 
-// abandon ends any claim, wait or session of the token in the background.
-func (c *connection) abandon(name, token string, retryFor time.Duration) {
+// abandon ends a claim, wait or session in the background.
+func (c *connection) abandon(release request, retryFor time.Duration) {
 	c.submit(&call{
-		request:  releaseOf(name, token),
+		request:  release,
 		isFinal:  true,
 		giveUpAt: time.Now().Add(max(c.timeout, retryFor)),
 		done: func(_ *message, err *Error) {
 			if err != nil && c.ctx.Err() == nil {
-				c.log.add(slog.LevelWarn, "a lock may stay held until its TTL ends", "lock", name, "error", err)
+				c.log.add(slog.LevelWarn, "a lock may stay held until its TTL ends", "lock", release.Name, "error", err)
 			}
 		},
 	}, 0)

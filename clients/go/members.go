@@ -148,7 +148,7 @@ func (l *Lock) abandonMember(name, token string) {
 			l.client.conn.submit(k, retryMin)
 		} else if err != nil && err.Retryable && !l.isReleaseSent {
 			// The service may keep a session for longer than this client trusts it.
-			l.client.conn.abandon(name, token, releaseRetry)
+			l.client.conn.abandon(k.request, releaseRetry)
 		}
 	}
 	l.client.conn.submit(k, 0)

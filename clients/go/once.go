@@ -1,11 +1,9 @@
 package holdfast
 
-// A firing uses two ordinary locks: the job's lock, and a marker. Only a success acquires the marker, and
-// nothing releases it. So a marker that is held proves a success, whoever checks or dies.
+// The acquire of a job's lock names the firing, and its release carries the outcome.
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"strings"
@@ -13,13 +11,11 @@ import (
 	"unicode"
 )
 
-const markerSeparator = "#once"
-
-// Keep sets how long [Client.Once] remembers a success: 1 s to 24 h. The default is 24 h. Other calls
-// reject it; use [Lock.Keep] there.
+// Keep sets how long [Client.Once] remembers a success: 1 s to 24 h. By default that is 24 h, and for as
+// long as the firing is among the job's last 100. Other calls reject it; use [Lock.Keep] there.
 func Keep(keep time.Duration) AcquireOption {
 	return func(p *params) error {
-		p.keep = keep
+		p.KeepMs = keep.Milliseconds()
 		return checkRange("Keep", keep, ttlMin, ttlMax)
 	}
 }
@@ -31,19 +27,26 @@ func Keep(keep time.Duration) AcquireOption {
 // false as soon as it has succeeded. If it fails, or its process dies, the next caller runs it. Firings of
 // one name don't overlap.
 //
-// The context of work ends with ctx, or when the lock is lost. Work that stops early must return an error.
+// The context of work ends with ctx, when the lock is lost, and at [Client.Close]. Work that returns nil
+// after that has failed, because it may have stopped early. Only after Close does its result count, if it
+// has neither asked for the context's Done channel nor seen the end in another way.
+//
 // If the success can't be recorded, the error has the code "not_recorded". Such a firing can run again, like
 // one whose process dies right after its work.
 func (c *Client) Once(ctx context.Context, name, key string, work func(context.Context, *Lock) error, options ...AcquireOption) (ran bool, err error) {
-	f, err := c.newFiring(name, key, options)
+	p, err := c.conn.defaults.forFiring(key, options)
 	if err != nil {
 		return false, err
 	}
-	lock, err := f.awaitTurn(ctx)
-	if lock == nil {
+	lock, err := c.claim(ctx, c.newAcquire(name, p))
+	if e := (*Error)(nil); errors.As(err, &e) && e.Code == "already_succeeded" {
+		return false, nil
+	}
+	if err != nil {
 		return false, err
 	}
-	defer f.release(ctx, lock)
+	// If this release fails, it goes on in the background. After recordSuccess it does nothing.
+	defer lock.Release(ctx)
 	// The lock stays held after ctx has ended, so that the next caller does not start while this one stops.
 	defer context.AfterFunc(ctx, func() { lock.cancel(context.Cause(ctx)) })()
 	if err := work(lock.Context(), lock); err != nil {
@@ -52,157 +55,80 @@ func (c *Client) Once(ctx context.Context, name, key string, work func(context.C
 		}
 		return true, err
 	}
-	return true, f.recordSuccess(lock)
+	// The work may have read ctx itself.
+	if err := ctx.Err(); err != nil {
+		return true, err
+	}
+	return true, c.await(context.Background(), lock.recordSuccess, func() {})
 }
 
-type firing struct {
-	client       *Client
-	name, marker string
-	params       params
-	waitUntil    time.Time
-}
-
-func (c *Client) newFiring(name, key string, options []AcquireOption) (*firing, error) {
-	marker, err := markerOf(name, key)
-	if err != nil {
-		return nil, err
-	}
-	p, err := c.conn.defaults.with(append([]AcquireOption{Wait(Forever), Keep(ttlMax)}, options...))
-	if err != nil {
-		return nil, err
-	}
-	if p.Mode != "" || p.Limit > 0 || p.Permits > 0 {
-		return nil, badRequest("Once needs an exclusive lock, not Shared or a Semaphore")
-	}
-	return &firing{c, name, marker, p, time.Now().Add(p.wait)}, nil
-}
-
-// markerOf must give the same name as the other clients: see "Once per firing" in docs/internals/clients.md.
-func markerOf(name, key string) (string, error) {
-	if err := checkName(name); err != nil {
-		return "", err
-	}
-	if strings.Contains(name, markerSeparator) {
-		return "", badRequest("the name of a job must not contain %q", markerSeparator)
-	}
-	if err := checkString("the key of a firing", key, nameBytesMax); err != nil {
-		return "", err
-	}
-	if key == "" || strings.ContainsFunc(key, unicode.IsControl) {
-		return "", badRequest("the key of a firing must not be empty or have control characters")
-	}
-	usual := name + markerSeparator + "=" + key
-	// A colon in the key would turn such a name into that of a place.
-	mayChangePlace := strings.HasPrefix(name, "@") && !strings.Contains(name, ":")
-	if len(usual) <= nameBytesMax && !mayChangePlace {
-		return usual, nil
-	}
-	tail := fmt.Sprintf("%s~%x", markerSeparator, sha256.Sum256([]byte(usual)))
-	return strings.ToValidUTF8(name[:min(len(name), nameBytesMax-len(tail))], "") + tail, nil
-}
-
-type firingState int
-
-const (
-	firingUnknown firingState = iota
-	firingOpen
-	firingDone
-)
-
-// awaitTurn returns the job's lock if the caller must do the work.
-func (f *firing) awaitTurn(ctx context.Context) (*Lock, error) {
-	for {
-		if state, err := f.read(ctx); state == firingDone || err != nil {
-			return nil, err
-		}
-		lock, err := f.acquireUnlessDone(ctx)
-		if err != nil {
-			return nil, err
-		}
-		if lock == nil {
-			continue
-		}
-		state, err := f.read(ctx)
-		if state == firingOpen && lock.Err() == nil {
-			return lock, nil
-		}
-		f.release(ctx, lock)
-		if state == firingDone || err != nil {
-			return nil, err
-		}
-	}
-}
-
-// read reports no outage while the wait lasts.
-func (f *firing) read(ctx context.Context) (firingState, error) {
-	marker, err := f.client.Get(ctx, f.marker)
-	var e *Error
-	switch {
-	case errors.As(err, &e) && e.Retryable && time.Now().Before(f.waitUntil):
-		return firingUnknown, nil
+func (p params) forFiring(key string, options []AcquireOption) (params, error) {
+	p, err := p.with(append([]AcquireOption{Wait(Forever)}, options...))
+	switch p.Firing = key; {
 	case err != nil:
-		return firingUnknown, err
-	case marker.Held:
-		return firingDone, nil
+		return p, err
+	case p.Mode != "" || p.Limit > 0 || p.Permits > 0:
+		return p, badRequest("Once needs an exclusive lock, not Shared or a Semaphore")
+	case key == "" || strings.ContainsFunc(key, unicode.IsControl):
+		return p, badRequest("the key of a firing must not be empty or have control characters")
 	}
-	return firingOpen, nil
+	return p, checkString("the key of a firing", key, nameBytesMax)
 }
 
-// acquireUnlessDone leaves the queue when the marker appears, because a long run of another firing may be
-// ahead in it.
-func (f *firing) acquireUnlessDone(ctx context.Context) (*Lock, error) {
-	waiting, stop := context.WithCancel(ctx)
-	defer stop()
-	p := f.params
-	if p.wait = max(0, time.Until(f.waitUntil)); p.wait > 0 {
-		go func() {
-			// The watch only shortens the wait. If it fails, the caller finds the marker when its turn comes.
-			for marker := range f.client.Watch(waiting, f.marker) {
-				if marker.Held {
-					stop()
-				}
-			}
-		}()
+// recordSuccess releases the lock, also on a client that is closed. It tries for as long as the lock would
+// outlast an outage. It needs the mutex.
+func (l *Lock) recordSuccess(finish func(*Error)) {
+	conn, now := l.client.conn, time.Now()
+	if l.timeToKeep(now) == 0 || (l.ended != "" && l.mayHaveNoticed.Load()) {
+		finish(lostError(l.name, l.ended, l.failure))
+		return
 	}
-	lock, err := f.client.claim(waiting, f.client.newAcquire(f.name, p))
-	if err != nil && waiting.Err() != nil {
-		return nil, ctx.Err()
-	}
-	if errors.Is(err, ErrLockHeld) {
-		if state, _ := f.read(ctx); state == firingDone {
-			return nil, nil
+	l.end("released")
+	l.isReleaseSent = true
+	l.client.finishing++
+	k := &call{request: l.releaseRequest(), giveUpAt: now.Add(max(conn.timeout, l.ttl)), isFinal: true}
+	k.Outcome = "succeeded"
+	k.done = func(m *message, err *Error) {
+		if l.client.finishing--; err == nil && m.Code != "" {
+			err = errorOf(m)
 		}
-	}
-	return lock, err
-}
-
-// recordSuccess acquires the marker, also on a client that is closing. It tries for as long as the job's lock
-// would outlast an outage. Unlike other acquires it is never withdrawn, because a late copy is still true.
-func (f *firing) recordSuccess(lock *Lock) error {
-	conn := f.client.conn
-	return f.client.await(context.Background(), func(finish func(*Error)) {
-		if lock.timeToKeep(time.Now()) == 0 {
-			finish(lostError(lock.name, lock.ended, lock.failure))
+		if err == nil {
+			finish(nil)
 			return
 		}
-		r := request{Op: "acquire", Name: f.marker, LockToken: newToken(), TTLMs: f.params.keep.Milliseconds(), Owner: f.params.Owner}
-		k := &call{request: r, giveUpAt: time.Now().Add(max(conn.timeout, lock.ttl)), isFinal: true}
-		k.done = func(m *message, err *Error) {
-			// With lock_held, another caller has recorded a success. With not_held, an earlier copy has.
-			if err == nil && m.Code != "" && m.Code != "lock_held" && m.Code != "not_held" {
-				err = errorOf(m)
-			}
-			if err != nil {
-				const format = "the work of %q has succeeded, but may run again, because that was not recorded: %s"
-				err = &Error{Code: "not_recorded", Message: fmt.Sprintf(format, f.name, err.Message), cause: err}
-			}
-			finish(err)
+		if err.Retryable {
+			conn.abandon(k.request, releaseRetry)
 		}
-		conn.submit(k, 0)
-	}, func() {})
+		const format = "the work of %q has succeeded, but may run again, because that was not recorded: %s"
+		finish(&Error{Code: "not_recorded", Message: fmt.Sprintf(format, l.name, err.Message), cause: err})
+	}
+	conn.submit(k, 0)
 }
 
-// release ignores a failure, which only delays the next holder. The client logs it if its retries fail too.
-func (f *firing) release(ctx context.Context, lock *Lock) {
-	_ = lock.Release(ctx)
+// firingContext records whether the work may have seen that it was cancelled.
+type firingContext struct {
+	checkedContext
+	lock *Lock
+}
+
+// Done counts even before the cancellation, because nobody can tell whether the channel is read.
+func (c firingContext) Done() <-chan struct{} {
+	c.lock.mayHaveNoticed.Store(true)
+	return c.checkedContext.Done()
+}
+
+func (c firingContext) Err() error {
+	err := c.checkedContext.Err()
+	if err != nil {
+		c.lock.mayHaveNoticed.Store(true)
+	}
+	return err
+}
+
+// Value counts after the cancellation, because [context.Cause] may call nothing else.
+func (c firingContext) Value(key any) any {
+	if c.lock.ctx.Err() != nil {
+		c.lock.mayHaveNoticed.Store(true)
+	}
+	return c.checkedContext.Value(key)
 }

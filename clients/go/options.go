@@ -26,7 +26,6 @@ type params struct {
 	request
 	wait    time.Duration
 	maxHold *time.Duration // nil: no limit
-	keep    time.Duration  // only for Once
 	session *Lock
 }
 
@@ -128,7 +127,7 @@ func (p params) resolve(options []AcquireOption) (params, error) {
 	switch {
 	case err != nil:
 		return p, err
-	case p.keep > 0:
+	case p.KeepMs > 0:
 		return p, badRequest("the option Keep is only for Once: call Keep on the lock instead")
 	case p.session != nil && p.TTLMs > 0:
 		return p, badRequest("a lock in a session has the session's TTL")

@@ -27,6 +27,9 @@ type request struct {
 	Mode         string          `json:"mode,omitempty"`
 	Limit        int             `json:"limit,omitempty"`
 	Permits      int             `json:"permits,omitempty"`
+	Firing       string          `json:"firing,omitempty"`
+	KeepMs       int64           `json:"keepMs,omitempty"`
+	Outcome      string          `json:"outcome,omitempty"`
 	Owner        string          `json:"owner,omitempty"`
 	Metadata     json.RawMessage `json:"metadata,omitempty"`
 }

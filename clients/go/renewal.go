@@ -33,9 +33,11 @@ func (c *Client) keep(a *acquiring, m *message) *Lock {
 		pendingTTL:   Forever,
 		session:      a.session,
 		grantedAt:    time.Now(),
+		isFiring:     a.Firing != "",
 		hasLockDelay: a.LockDelayMs > 0,
 		wasSentOnce:  a.Op == "acquire" && a.sends == 1 && m.Status == 201 && a.session == nil,
 	}
+	l.isInUse.Store(l.isFiring)
 	l.ctx, l.cancel = context.WithCancelCause(a.ctx)
 	l.expiry.lock, l.nextRenewal.lock = l, l
 	if a.maxHold != nil {
@@ -166,8 +168,17 @@ func (l *Lock) abandon() {
 	if l.session != nil {
 		l.session.abandonMember(l.name, l.token)
 	} else {
-		l.client.conn.abandon(l.name, l.token, releaseRetry)
+		l.client.conn.abandon(l.releaseRequest(), releaseRetry)
 	}
+}
+
+// releaseRequest reports a firing as failed. Only recordSuccess reports the other outcome.
+func (l *Lock) releaseRequest() request {
+	r := releaseOf(l.name, l.token)
+	if l.isFiring {
+		r.Outcome = "failed"
+	}
+	return r
 }
 
 // renewRequest has no TTL, so a late copy of it can't shorten the claim.

@@ -27,6 +27,7 @@ from ._options import LockOptions, Seconds, name_of, names_of
 from ._stop import Stop, StoppedError, is_stopped, with_stop
 from ._values import Handle, LockState, state_of
 from ._watch import Watch
+from ._work import check_decorated, check_work
 
 if TYPE_CHECKING:
     from typing_extensions import Self, Unpack
@@ -44,6 +45,27 @@ def _cancel_requests() -> int:
         task = asyncio.current_task()
         return task.cancelling() if task else 0
     return 0
+
+
+async def _uninterrupted(work: Awaitable[R]) -> R:
+    """Passes on a cancellation that the work has caught, because the work may have stopped early."""
+    if sys.version_info >= (3, 11):
+        earlier_requests = _cancel_requests()
+        value = await work
+        if _cancel_requests() > earlier_requests:
+            raise asyncio.CancelledError
+        return value
+    # Python 3.10 does not count cancellations, so they must arrive outside the work's task.
+    task, cancellation = asyncio.ensure_future(work), None
+    while not task.done():
+        try:
+            await asyncio.wait([task])
+        except asyncio.CancelledError as caught:
+            caught.__context__, cancellation = cancellation, caught
+            task.cancel(*caught.args)
+    if cancellation is not None and (task.cancelled() or task.exception() is None):
+        raise cancellation
+    return task.result()
 
 
 def _hides_cancellation(error: BaseException | None) -> bool:
@@ -252,8 +274,7 @@ class AsyncLockContext(Blocks[H]):
 def _decorated(
     function: Callable[P, Awaitable[R]], context_for: Callable[..., AsyncLockContext[H]]
 ) -> Callable[P, Coroutine[Any, Any, R]]:
-    if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
-        raise TypeError("a generator can't be decorated with a lock: use a with block inside it")
+    check_decorated(function)
 
     @wraps(function)
     async def locked(*args: P.args, **kwargs: P.kwargs) -> R:
@@ -333,6 +354,7 @@ class _Locks(Acquirer):
         stop: an event that cancels the campaign. It sets the leader's `ended`, and the lock stays held until
             `lead` has returned. If there is no result of `lead`, the call returns None.
         """
+        check_work("lead", lead)
         options = with_stop(options, stop)
         earlier_requests = _cancel_requests()
         while not is_stopped(stop):
@@ -404,9 +426,10 @@ class AsyncHoldfast(_Locks, BaseClient):
 
         The first caller runs `work` under the lock `name`. The others wait, by default without a limit, and
         return as soon as it has succeeded. If it raises, loses the lock or dies, the next caller runs it.
-        A loss cancels `work`. If the success can't be recorded, the error has the code `not_recorded`.
+        A loss or `close` cancels `work`, which has then failed even if it returns.
+        If the success can't be recorded, the error has the code `not_recorded`.
 
-        keep: how long a success is remembered. Default 24 hours.
+        keep: how long a success is remembered. By default 24 hours, and while it is among the job's last 100.
         """
         firing: Firing[R] = Firing(self, name, key, work, options)
         turn: AsyncLockContext[AsyncLock] = AsyncLockContext(
@@ -414,7 +437,7 @@ class AsyncHoldfast(_Locks, BaseClient):
         )
         with firing.attempt():
             async with turn as lock:
-                firing.succeeded(lock, await work(lock))
+                firing.returned(lock, await _uninterrupted(work(lock)))
         return firing.result
 
     async def get(self, name: str) -> LockState:

@@ -65,6 +65,8 @@ class Claim:
     is_scoped = False
     # Whether the holder has checked for a loss, and so may react to one.
     is_observed = False
+    # Whether such a check has shown the end of the claim, so that the holder may have stopped early.
+    is_end_noticed = False
     # Whether the holder is done with the claim, even if it was lost before.
     is_left = False
     # A closed client goes on renewing a claim until its holder has stopped.
@@ -75,8 +77,9 @@ class Claim:
     pending_ttl_ms: float = math.inf
     # Whether the service has confirmed the keep, which proves that the claim held until then.
     is_kept = False
-    # Records the success of a firing.
-    before_release: Work[None] | None = None
+    # For a firing: what its release reports, and the call that records its success.
+    outcome: str | None = None
+    instead_of_release: Work[None] | None = None
     # Unlike the listeners, these are also called after a release or a detach.
     on_end: tuple[Callable[[], None], ...] = ()
     # With the offset of the wall clock. It is one attribute, so that other threads read a matching pair.
@@ -281,6 +284,7 @@ class Claim:
                 queued.popleft().resolve(None)
             self._queued_renewals = queued
         if error := self.error() or failure_of(outcome):
+            self.is_end_noticed |= bool(self._endings)
             raise error
 
     async def downgrade(self) -> None:
@@ -321,6 +325,12 @@ class Claim:
         else:
             self.keeper.renewals.remove(self.token)
 
+    def release_request(self) -> Message:
+        request = self._request("release")
+        if self.outcome is not None:
+            request["outcome"] = self.outcome
+        return request
+
     def _report_deadline(self) -> None:
         if self.group is not None:
             self.group.set_deadline(self, self._deadline if self._has_own_deadline else None)
@@ -336,13 +346,13 @@ class Claim:
 
     def _abandon(self, failure: HoldfastError | None = None) -> None:
         if failure is None or failure.retryable:
-            self._connection.abandon(self._request("release"), limits.RELEASE_RETRY)
+            self._connection.abandon(self.release_request(), limits.RELEASE_RETRY)
 
     def _time_to_keep(self) -> float:
         return max(0.0, self._time_left()) if self.is_in_grace else self.remaining()
 
     async def _release(self) -> None:
-        finish = self._keep if self.keep_ms > 0 else self.before_release
+        finish = self._keep if self.keep_ms > 0 else self.instead_of_release
         if finish is not None and self._has_failed():
             finish = None
         # Work that finishes after a close is released, kept or recorded like any other.
@@ -358,9 +368,8 @@ class Claim:
                 await finish()
             finally:
                 self.keeper.finishing -= 1
-            if self.keep_ms > 0:
-                return
-        call = Call(self._request("release"), now() + self._connection.timeout)
+            return
+        call = Call(self.release_request(), now() + self._connection.timeout)
         if self._was_sent_once:
             call.request["sentOnce"] = True
         try:

@@ -35,7 +35,7 @@ class LossFlag:
         self._was_set = False
 
     def is_set(self) -> bool:
-        return self._was_set or self._state.is_lost()
+        return self._noticing(self._was_set or self._state.is_lost())
 
     def __bool__(self) -> bool:
         return self.is_set()
@@ -50,6 +50,11 @@ class LossFlag:
 
     def clear(self) -> None:
         self._was_set = False
+
+    def _noticing(self, is_set: bool) -> bool:
+        if is_set:
+            self._state.is_end_noticed = True
+        return is_set
 
     def _time_to_next_check(self) -> float:
         return min(limits.BLOCK_MAX, self._state.remaining() or math.inf)
@@ -76,7 +81,7 @@ class EndFlag(LossFlag):
             claim.on_end += (self.set,)
 
     def is_set(self) -> bool:
-        return self._was_set or self._state.remaining() == 0 or is_stopped(self._stop)
+        return self._noticing(self._was_set or self._state.remaining() == 0 or is_stopped(self._stop))
 
     def __repr__(self) -> str:
         return f"<ended: {self.is_set()}>"
@@ -101,11 +106,18 @@ class Held:
 
     def remaining(self) -> float:
         """Seconds for which the lock can be trusted without another renewal. 0 if it is not held."""
-        return self._observed().remaining()
+        if (left := self._observed().remaining()) == 0:
+            self._state.is_end_noticed = True
+        return left
 
     def assert_held(self) -> None:
         """Raises `LockLostError` unless the lock can be trusted now."""
-        if error := self._observed().error():
+        self._observed()
+        self._check()
+
+    def _check(self) -> None:
+        if error := self._state.error():
+            self._state.is_end_noticed = True
             raise error
 
     def _is_lost(self) -> bool:
@@ -197,8 +209,7 @@ class OneLock(Held):
 
     def _renew(self, ttl: Seconds | None, metadata: object, is_extension: bool = False) -> Operation:
         claim, change = self._claims[0], change_of(ttl, metadata)
-        if error := claim.error():
-            raise error
+        self._check()
         if isinstance(claim, BoundClaim):
             raise session_bound("renewed alone")
         return Operation(claim.runtime, partial(claim.renew, change, is_extension), None, self._upkeep())
@@ -225,9 +236,8 @@ class OneLock(Held):
         return True
 
     def _downgrade(self) -> Operation:
+        self._check()
         claim = self._claims[0]
-        if error := claim.error():
-            raise error
         return Operation(claim.runtime, claim.downgrade, nothing_to_undo, self._upkeep())
 
     def __repr__(self) -> str:

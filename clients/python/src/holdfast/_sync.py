@@ -23,6 +23,7 @@ from ._stop import Stop, StoppedError, is_stopped, with_stop
 from ._threads import new_waiter
 from ._values import Handle, LockState, state_of
 from ._watch import Watch
+from ._work import check_decorated, check_work, finished
 
 if TYPE_CHECKING:
     from typing_extensions import Self, Unpack
@@ -42,7 +43,7 @@ class _LostEvent(LossFlag, threading.Event):
                 if self.is_set() or seconds <= 0:
                     return self.is_set()
                 if waiter.wait(seconds):
-                    return True
+                    return self._noticing(True)
 
 
 class _EndedEvent(EndFlag, _LostEvent):
@@ -180,23 +181,14 @@ def _decorated(function: Callable[P, R], context_for: Callable[..., LockContext[
     # The body of such a function would run after the release.
     if inspect.iscoroutinefunction(function):
         raise TypeError("use AsyncHoldfast to decorate an async function")
-    if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
-        raise TypeError("a generator can't be decorated with a lock: use a with block inside it")
+    check_decorated(function)
 
     @wraps(function)
     def locked(*args: P.args, **kwargs: P.kwargs) -> R:
         with context_for(*args, **kwargs):
-            return _not_async(function(*args, **kwargs))
+            return finished(function, function(*args, **kwargs))
 
     return locked
-
-
-def _not_async(result: R) -> R:
-    """A decorator or a lambda may have hidden that a function is async."""
-    if inspect.iscoroutine(result):
-        result.close()
-        raise TypeError("use AsyncHoldfast for an async function")
-    return result
 
 
 class _Locks(Acquirer):
@@ -267,13 +259,14 @@ class _Locks(Acquirer):
         stop: an event that cancels the campaign. It sets the leader's `ended`, and the lock stays held until
             `lead` has returned. If there is no result of `lead`, the call returns None.
         """
+        check_work("lead", lead)
         options = with_stop(options, stop)
         while not is_stopped(stop):
             leadership = None
             try:
                 with self.elect(name, **options) as leadership:
                     leadership._stop = stop
-                    return _not_async(lead(leadership))
+                    return finished(lead, lead(leadership))
             except StoppedError:
                 break
             except LockLostError as error:
@@ -330,16 +323,17 @@ class Holdfast(_Locks, BaseClient):
 
         The first caller runs `work` under the lock `name`. The others wait, by default without a limit, and
         return as soon as it has succeeded. If it raises, loses the lock or dies, the next caller runs it.
+        So it does if `work` returns after it has seen `lost` or `ended`, which `close` sets too.
         If the success can't be recorded, the error has the code `not_recorded`.
 
-        keep: how long a success is remembered. Default 24 hours.
+        keep: how long a success is remembered. By default 24 hours, and while it is among the job's last 100.
         """
         firing: Firing[R] = Firing(self, name, key, work, options)
         turn: LockContext[Lock] = LockContext(
             lambda _entry: firing.turn(Lock, _entry).run(), takes_entry=True
         )
         with firing.attempt(), turn as lock:
-            firing.succeeded(lock, _not_async(work(lock)))
+            firing.returned(lock, work(lock))
         return firing.result
 
     def get(self, name: str) -> LockState:
