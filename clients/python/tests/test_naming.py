@@ -86,7 +86,9 @@ def name_of(template: str, value: object) -> str:
         ("{v}", [1, "é", None, (True, 1.5, b"a")], "[1, 'é', None, (True, 1.5, b'a')]"),
         ("{v:04d}", 7, "0007"),
         ("{v:.0f} {v!s}", 7.0, "7 7.0"),
-        ("{v}", Decimal("1.50"), "1.50"),
+        ("{v}", Decimal("100"), "100"),
+        ("{v}", Decimal("1.05"), "1.05"),
+        ("{v:.2f} {v!s}", Decimal("1.50"), "1.50 1.50"),
         ("{v}", UUID(int=1), "00000000-0000-0000-0000-000000000001"),
         ("{v:%Y-%m}", date(2027, 1, 2), "2027-01"),
         ("{v}", datetime(2027, 1, 2, tzinfo=timezone.utc), "2027-01-02 00:00:00+00:00"),
@@ -151,6 +153,17 @@ def test_an_enum_keeps_its_name(value: Enum) -> None:
     assert name_of("{v.value}", value) == format(value)
 
 
-def test_a_float_that_equals_an_int_needs_a_format() -> None:
-    with pytest.raises(BadRequestError, match=r"42\.0 equals 42"):
-        name_of("{v}", 42.0)
+@pytest.mark.parametrize(
+    ("value", "usual"),
+    [
+        (42.0, "42"),
+        (Decimal("10.00"), "10"),
+        (Decimal("1.50"), "1.5"),
+        (Decimal("1E+2"), "100"),
+        (datetime.fromisoformat("2027-01-02 03:00+01:00"), "2027-01-02 02:00:00+00:00"),
+    ],
+)
+def test_another_spelling_of_an_equal_value_needs_a_format(value: object, usual: str) -> None:
+    with pytest.raises(BadRequestError) as caught:
+        name_of("{v}", value)
+    assert f"{value} equals {usual}, but" in str(caught.value)

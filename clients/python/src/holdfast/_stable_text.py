@@ -71,11 +71,24 @@ def check_field(value: object, conversion: str | None) -> None:
 
 
 def check_format(value: object, spec: str) -> None:
-    if isinstance(value, float) and value.is_integer() and not spec:
-        reason = f"the float {value} equals {int(value)}, but would name another lock"
-        raise unstable(reason, "an int, a format such as :.0f, or !s to keep the name")
+    if not spec:
+        _check_spelling(value)
     if not _NUMERIC_TIME.fullmatch(spec) if isinstance(value, date | time) else spec.endswith("n"):
         _warn_once(f"the format {spec!r}, which depends on the locale or the system")
+
+
+def _check_spelling(value: object) -> None:
+    """Equal numbers and times have several spellings. Only one of them is accepted."""
+    if isinstance(value, float) and value.is_integer():
+        usual, instead = str(int(value)), "an int, a format such as :.0f"
+    elif isinstance(value, Decimal) and re.search(r"[Ee]|\.\d*0$", str(value)):
+        usual, instead = re.sub(r"\.0*$|(\.\d*[1-9])0+$", r"\1", f"{value:f}"), "a format such as :.2f"
+    elif isinstance(value, datetime) and value.utcoffset():
+        usual, instead = str(value.astimezone(timezone.utc)), "a time in UTC, a format such as :%F"
+    else:
+        return
+    reason = f"the {type(value).__name__} {value} equals {usual}, but would name another lock"
+    raise unstable(reason, f"{instead}, or !s to keep the name")
 
 
 @lru_cache(limits.NAME_WARNINGS_MAX)
