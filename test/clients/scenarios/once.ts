@@ -123,15 +123,21 @@ for (const [when, graceMs] of [
   scenarioOf(
     'once',
     `once: work that finishes ${when}, unaware of it, has succeeded`,
-    async ({ client, name }) => {
+    async ({ client, driver, name }) => {
       const firing = await client.once(name, 'monday');
       await firing.started();
       const closing = client.close({ graceMs });
       await (graceMs ? untilClosing(client) : closing);
       await firing.finish();
-      expect(await firing.ran).toBe(true);
+      // A close cancels the task of the work, which therefore can't be unaware of it.
+      if (driver.language === 'Python with asyncio') {
+        await expect(firing.ran).rejects.toMatchObject({ code: 'lock_lost', reason: 'closed' });
+        await untilRecorded(name, 'failed');
+      } else {
+        expect(await firing.ran).toBe(true);
+        expect(await firingsOf(name)).toMatchObject([{ outcome: 'succeeded' }]);
+      }
       await closing;
-      expect(await firingsOf(name)).toMatchObject([{ outcome: 'succeeded' }]);
       await untilFree(name);
     },
   );
