@@ -1,9 +1,12 @@
 /** Starts the audit thread, restarts it if it dies, and sends it queries. */
 import { extname } from 'node:path';
 import { Worker } from 'node:worker_threads';
+import { ConfigError } from '../platform/config/error.ts';
 import type { ShardSettings } from '../platform/config/shards.ts';
 import { LIMITS } from '../platform/limits.ts';
 import type { ResourceUse } from '../platform/metrics/space.ts';
+import { dataFileOf } from '../storage/embedded/data-file.ts';
+import { FolderInUse, lockShardPath } from '../storage/embedded/folder-lock.ts';
 import { isSharedShard } from '../storage/engines.ts';
 import type { AuditStage, ShardBacklog } from '../platform/metrics/audit.ts';
 import type { RejectedRequests } from '../worker/channel/rejected.ts';
@@ -42,6 +45,20 @@ interface StageState {
   reachedMs: number | undefined;
   isBehind: boolean;
   isOverdue: boolean;
+}
+
+/** Two writers would overwrite each other's groups. The lock lasts until the process ends. @throws ConfigError */
+function lockLog(folder: string, log: AuditLogger): void {
+  try {
+    lockShardPath(dataFileOf(folder));
+  } catch (error) {
+    if (error instanceof FolderInUse)
+      throw new ConfigError(
+        `--audit ${folder} is in use by another process; allowed: one folder for each process`,
+      );
+    // With shards in etcd, Holdfast also runs on systems without flock.
+    log('warn', 'the audit log cannot be locked against other processes', { folder, error: String(error) });
+  }
 }
 
 export class AuditThread implements AuditTrail, AuditQueries {
@@ -87,6 +104,7 @@ export class AuditThread implements AuditTrail, AuditQueries {
     const thread = new AuditThread(data, log, queryMs);
     thread.oldestMs = stored?.oldestMs ?? null;
     await stored?.close();
+    if (own !== undefined) lockLog(own.folder, log);
     thread.begin();
     // On this thread, because the audit thread may be too busy or dead.
     setInterval(() => {

@@ -43,14 +43,20 @@ export interface SignedHeads {
   readonly heads: ReadonlyMap<number, SignedHead>;
 }
 
-/** Signs with a key that every process derives from the cluster's secret. */
-export function signHeads(
-  { cluster, secret }: ChainIdentity,
-  heads: ReadonlyMap<number, Head>,
-  wallMs: number,
-): string {
+/** Every process derives the same key from the cluster's secret. */
+function privateKeyOf({ secret }: ChainIdentity): KeyObject {
   const seed = Buffer.from(hkdfSync('sha256', secret, '', 'holdfast audit heads', SEED_BYTES));
-  const key = createPrivateKey({ key: Buffer.concat([PRIVATE, seed]), format: 'der', type: 'pkcs8' });
+  return createPrivateKey({ key: Buffer.concat([PRIVATE, seed]), format: 'der', type: 'pkcs8' });
+}
+
+/** Returns what `holdfast audit verify` takes as `--key`. */
+export function publicKeyOf(identity: ChainIdentity): string {
+  return encodePublicKey(privateKeyOf(identity));
+}
+
+export function signHeads(identity: ChainIdentity, heads: ReadonlyMap<number, Head>, wallMs: number): string {
+  const { cluster } = identity;
+  const key = privateKeyOf(identity);
   const rows = [...heads].flatMap(([slot, { number, ordinal, hash }]) =>
     hash === undefined ? [] : [[slot, number, ordinal, hash]],
   );

@@ -19,6 +19,7 @@ import { LIMITS } from '../../platform/limits.ts';
 import { withDeadline } from '../../platform/deadline.ts';
 import { closeClient, findBroker, rememberBrokers } from '../kafka/connection.ts';
 import { errorsIn, explained } from '../kafka/errors.ts';
+import { ensureTopic } from '../kafka/topics.ts';
 import { supportFramedSnappy } from './framed-snappy.ts';
 import { type SinkRun, type SinkStage, untilDone } from './retries.ts';
 
@@ -72,8 +73,12 @@ export async function readTopic<Value>(
   run.health.lost.set(reader.topic, 0);
   await untilDone(reader.stage, run, async (onProgress) => {
     while (!run.stop.aborted) {
+      const connection = await findBroker(kafka);
+      await ensureTopic(connection, reader.topic, run.report).catch((error: unknown) => {
+        throw explained(error, reader);
+      });
       const consumer = reader.newConsumer({
-        ...(await findBroker(kafka)),
+        ...connection,
         groupId: reader.group,
         sessionTimeout: SINK_SESSION_MS,
         rebalanceTimeout: SINK_SESSION_MS,

@@ -30,11 +30,16 @@ const COUNT_EVERY_MS = { min: 1_000, max: 5_000 };
 /** Days for which tables are created in advance. */
 const DAYS_AHEAD = 2;
 
+const KEEPS_ALL =
+  'PostgreSQL keeps all events: pass --s3 to archive old days, or --retention-days to delete them';
+
 export interface SinkSettings {
   readonly kafka: KafkaSettings;
   readonly postgres: string;
-  /** Where old days are archived. If undefined, they are deleted. */
+  /** Where old days are archived. */
   readonly s3: S3Location | undefined;
+  /** Without `s3`: the age at which days are deleted. By default they stay. */
+  readonly retentionDays?: number | undefined;
   /** The address to serve metrics on, if any. */
   readonly metrics: HostAndPort | undefined;
 }
@@ -52,7 +57,9 @@ export async function runSink(settings: SinkSettings, report: Report, signal: Ab
   setMaxListeners(0, stop);
   const run = { report, stop, health: new SinkHealth() };
   const database = new Database(settings.postgres);
-  const retention = new Retention(database, settings.s3 !== undefined);
+  const policy = settings.s3 === undefined ? settings.retentionDays : 'archive';
+  if (policy === undefined) report('info', KEEPS_ALL, {});
+  const retention = new Retention(database, policy);
   const intake = new Intake(settings.kafka, database, retention, run);
   let metrics: Awaited<ReturnType<typeof serveMetrics>> | undefined;
   const parts: Promise<unknown>[] = [];

@@ -71,7 +71,7 @@ export async function findBroker(initial: KafkaSettings): Promise<BaseOptions> {
     }).catch((error: unknown) => {
       throw new Error(`${address}: ${causesOf(error)}${adviceFor(error)}`);
     });
-    const common = { clientId: CLIENT_ID, autocreateTopics: true, timeout: LIMITS.kafkaTimeoutMs };
+    const common = { clientId: CLIENT_ID, autocreateTopics: false, timeout: LIMITS.kafkaTimeoutMs };
     const fallbacks = [...configured, ...others].filter((other) => other !== broker);
     return { ...common, ...options, bootstrapBrokers: [broker, ...fallbacks] };
   };

@@ -44,7 +44,7 @@ export function noResponseWithin(ms: number): string {
   return `no response from Kafka within ${ms} ms: check the brokers and their advertised.listeners`;
 }
 
-function isUnknownTopic(error: unknown): boolean {
+export function isUnknownTopic(error: unknown): boolean {
   return errorsIn(error).some(({ message }) => message.startsWith('Unknown topic'));
 }
 
@@ -80,6 +80,8 @@ function adviceFor(error: unknown, { topic, group }: KafkaUse): string | undefin
   if (has('CLUSTER_AUTHORIZATION_FAILED'))
     return `the permission Write on the topic ${topic} is missing, or before Kafka 2.8 IdempotentWrite on the cluster`;
   if (isTooLarge(error)) return `a single message exceeds max.message.bytes of the topic ${topic}: raise it`;
+  if (has('POLICY_VIOLATION') || has('INVALID_CONFIG') || has('INVALID_REPLICATION_FACTOR'))
+    return `the brokers reject the recommended settings of the topic ${topic}: create it yourself`;
   if (has('NOT_ENOUGH_REPLICAS'))
     return `the topic ${topic} has fewer replicas in sync than min.insync.replicas`;
   if (has('UNSUPPORTED_COMPRESSION_TYPE')) return 'the broker rejects the codec: change kafka-compression';
@@ -88,7 +90,6 @@ function adviceFor(error: unknown, { topic, group }: KafkaUse): string | undefin
   if (has('INVALID_SESSION_TIMEOUT')) return "the brokers' group.min.session.timeout.ms is above its default";
   if (errors.some(({ code }) => code === 'PLT_KFK_UNSUPPORTED_COMPRESSION'))
     return `the topic ${topic} has messages in zstd, which needs Node.js 22.15 or newer`;
-  if (isUnknownTopic(error))
-    return `the topic ${topic} does not exist: create it, or set auto.create.topics.enable on the brokers`;
+  if (isUnknownTopic(error)) return `the topic ${topic} does not exist yet`;
   return undefined;
 }

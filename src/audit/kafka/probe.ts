@@ -43,7 +43,6 @@ export class KafkaProber implements Prober {
     const metadata = await client.metadata({
       topics: [AUDIT_TOPIC],
       forceUpdate: true,
-      autocreateTopics: false,
     });
     rememberBrokers(this.settings, metadata);
     const leaders = new Set(metadata.topics.get(AUDIT_TOPIC)!.partitions.map(({ leader }) => leader));

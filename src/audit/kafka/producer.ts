@@ -17,6 +17,7 @@ import { explained, isTemporary, isTooLarge, noResponseWithin } from './errors.t
 import { AUDIT_TOPIC, type EventBatch, type EventSender, TopicUnavailable } from './event-batch.ts';
 import { type PartitionRecords, type Produce, produceFor } from './produce.ts';
 import { encodeRecordBatch } from './record-batch.ts';
+import { ensureTopic } from './topics.ts';
 import { HEADS_TOPIC } from '../signed-heads.ts';
 import type { Report } from '../stage.ts';
 
@@ -40,6 +41,9 @@ interface StringMessage {
 /** One idempotent producer. */
 interface Session {
   readonly producer: Producer;
+  readonly connection: BaseOptions;
+  /** The topics that are known to exist. */
+  readonly topics: Set<string>;
   /** The next sequence number of each partition of the audit topic. */
   readonly sequences: Map<number, number>;
   produce: Produce | undefined;
@@ -76,7 +80,7 @@ export class KafkaProducer implements EventSender {
       // Outside the deadline: a broker doesn't read from a throttled connection, so the request would time out.
       while (this.throttleMs > 0) await pause(this.throttleMs, undefined, { ref: false });
       try {
-        await this.withSession((session, signal) => this.sendSome(session, batch, signal));
+        await this.withSession(AUDIT_TOPIC, (session, signal) => this.sendSome(session, batch, signal));
       } catch (error) {
         if (!isTooLarge(error) || this.largest.count <= 1) throw explained(error, { topic: AUDIT_TOPIC });
         this.batchBytes = this.largest.bytes >> 1;
@@ -100,7 +104,7 @@ export class KafkaProducer implements EventSender {
       value: Buffer.from(value),
     }));
     try {
-      await this.withSession(async (session) => {
+      await this.withSession(texts[0].topic, async (session) => {
         session.sent += messages.length;
         await session.producer.send({ messages });
       });
@@ -133,7 +137,7 @@ export class KafkaProducer implements EventSender {
     if (this.isClosed) throw new Error('the Kafka producer was closed');
     const producer = new Producer(optionsOf(connection, this.settings));
     producer.on('client:metadata', (metadata) => rememberBrokers(this.settings, metadata));
-    return { producer, sequences: new Map(), produce: undefined, sent: 0 };
+    return { producer, connection, topics: new Set(), sequences: new Map(), produce: undefined, sent: 0 };
   }
 
   private async endSession(): Promise<void> {
@@ -142,11 +146,19 @@ export class KafkaProducer implements EventSender {
     if (session !== undefined) await closeClient(session.producer);
   }
 
-  private async withSession(work: (session: Session, signal: AbortSignal) => Promise<void>): Promise<void> {
+  private async withSession(
+    topic: string,
+    work: (session: Session, signal: AbortSignal) => Promise<void>,
+  ): Promise<void> {
     if ((this.session?.sent ?? 0) >= MESSAGES_PER_PRODUCER_MAX) await this.endSession();
     const session = (this.session ??= await this.beginSession());
     try {
-      await withDeadline(this.timeoutMs, noResponseWithin(this.timeoutMs), (signal) => work(session, signal));
+      await withDeadline(this.timeoutMs, noResponseWithin(this.timeoutMs), async (signal) => {
+        if (!session.topics.has(topic)) await ensureTopic(session.connection, topic, this.report);
+        session.topics.add(topic);
+        signal.throwIfAborted();
+        await work(session, signal);
+      });
     } catch (error) {
       // The failed send may still reach a broker. If this producer reused its sequence numbers for other
       // events, the broker would drop them as duplicates.

@@ -1,5 +1,5 @@
 /** The flags of `holdfast audit`. */
-import type { Command } from 'commander';
+import { type Command, Option } from 'commander';
 import { parseAddress } from '../../platform/config/urls/address.ts';
 import { absolutePath } from '../../platform/config/path.ts';
 import { ConfigError, shown } from '../../platform/config/error.ts';
@@ -17,6 +17,8 @@ import { describeTime, isDay, TIME_FORMS, timeOf } from '../times.ts';
 
 const EVENTS = 100;
 const EVENTS_MAX = 1_000_000;
+const RETENTION_DAYS_MAX = 36_500;
+const URL_DEFAULT = `without a URL, ${environmentName('postgres')}, which other users can't see`;
 
 export function addAudit(program: Command): void {
   const audit = program.command('audit').description('query, verify and archive the audit trail');
@@ -91,7 +93,7 @@ function addVerify(audit: Command): void {
     `
 holdfast audit verify --audit data/audit
 holdfast audit verify --audit data/audit --offline
-holdfast audit verify --postgres postgres://db/audit --s3 s3://bucket/folder    # the sink's archive`,
+holdfast audit verify --postgres --s3 s3://bucket/folder --key KEY    # the sink's archive`,
   )
     .option(
       '--audit <folder>',
@@ -101,12 +103,15 @@ holdfast audit verify --postgres postgres://db/audit --s3 s3://bucket/folder    
     )
     .option('--offline', 'do not compare the log with the service')
     .option(
-      '--postgres <url>',
-      'instead of a local log, check the events in this database against the signed heads in S3',
+      '--postgres [url]',
+      `instead of a local log, check the events in this database against the signed heads in S3; ${URL_DEFAULT}`,
     )
     .option('--s3 <url>', `with --postgres: ${S3_URL} (${environmentName('s3')})`, variable('s3'))
     .option('--s3-endpoint <url>', 'with --postgres: S3 server, if not AWS', variable('s3-endpoint'))
-    .option('--key <key>', 'with --postgres: public key that must have signed the heads')
+    .option(
+      '--key <key>',
+      "with --postgres: the cluster's public key, from the service's log; without it, the check never succeeds",
+    )
     .action((flags: Partial<VerifyFlags> & StoreOptions & { readonly key?: string }) =>
       respond(flags, async () => {
         const { audit: folder } = flags;
@@ -122,18 +127,23 @@ holdfast audit verify --postgres postgres://db/audit --s3 s3://bucket/folder    
 }
 
 interface ArchiveFlags {
-  readonly postgres?: string;
+  /** True if the flag has no value. */
+  readonly postgres?: string | true;
   readonly namespace?: string;
   readonly cluster?: string;
 }
 
 function archiveOf({ postgres, cluster }: ArchiveFlags): string | undefined {
   if (postgres === undefined && cluster !== undefined) throw new ConfigError('--cluster needs --postgres');
-  return postgres === undefined ? undefined : checkPostgresUrl(postgres, '--postgres');
+  return postgres === undefined ? undefined : postgresUrlOf(postgres);
+}
+
+function postgresUrlOf(flag: string | true | undefined): string {
+  return checkPostgresUrl(typeof flag === 'string' ? flag : (variable('postgres') ?? ''), '--postgres');
 }
 
 interface StoreOptions {
-  readonly postgres?: string;
+  readonly postgres?: string | true;
   readonly s3?: string;
   readonly s3Endpoint?: string;
   readonly s3StorageClass?: string;
@@ -144,6 +154,7 @@ interface SinkOptions
     StoreOptions,
     Pick<SinkFlags, 'kafkaCa' | 'kafkaLogin' | 'kafkaCert' | 'kafkaKey' | 'log' | 'logLevel'> {
   readonly kafka?: string;
+  readonly retentionDays?: number;
   readonly metrics?: string;
 }
 
@@ -170,6 +181,14 @@ function addSink(audit: Command): void {
         `storage class of archived days (${environmentName('s3-storage-class')}); default: GLACIER, or STANDARD if the server does not support GLACIER`,
         variable('s3-storage-class'),
       )
+      .addOption(
+        new Option(
+          '--retention-days <days>',
+          'without --s3: delete events that are older; default: keep them all',
+        )
+          .env(environmentName('retention-days'))
+          .argParser(integer(1, RETENTION_DAYS_MAX)),
+      )
       .option(
         '--metrics <address>',
         `HOST:PORT on which to serve Prometheus metrics and /readyz (${environmentName('metrics')})`,
@@ -188,7 +207,12 @@ function addSink(audit: Command): void {
     if (options.metrics !== undefined && metrics === undefined)
       throw new ConfigError(`--metrics is ${shown(options.metrics)}; allowed: HOST:PORT`);
     const stores = storesOf(options);
-    await (await import('./sink.ts')).sink({ ...options, ...stores, kafka, metrics });
+    const { retentionDays } = options;
+    if (retentionDays !== undefined && stores.s3 !== undefined)
+      throw new ConfigError(
+        '--retention-days deletes old days, and --s3 archives them; allowed: one of the two',
+      );
+    await (await import('./sink.ts')).sink({ ...options, ...stores, retentionDays, kafka, metrics });
   });
 }
 
@@ -224,7 +248,7 @@ function storesOf({ postgres, s3, s3Endpoint, s3StorageClass }: StoreOptions): {
   s3: S3Location | undefined;
 } {
   return {
-    postgres: checkPostgresUrl(postgres ?? variable('postgres') ?? '', '--postgres'),
+    postgres: postgresUrlOf(postgres),
     s3: s3 === undefined ? undefined : parseS3Location(s3, s3Endpoint, s3StorageClass),
   };
 }
@@ -235,7 +259,10 @@ function variable(name: string): string | undefined {
 
 function withRange(command: Command): Command {
   return command
-    .option('--postgres <url>', 'query the database of holdfast audit sink instead of the service')
+    .option(
+      '--postgres [url]',
+      `query the database of holdfast audit sink instead of the service; ${URL_DEFAULT}`,
+    )
     .option('--namespace <name>', 'with --postgres: the namespace of the lock or the principal')
     .option('--cluster <id>', 'with --postgres: only events of this cluster, if the database has several')
     .option('--from <time>', `only events from then on: ${TIME_FORMS}`)

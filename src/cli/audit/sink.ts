@@ -1,6 +1,6 @@
 /** `holdfast audit sink`, which runs until it gets a signal, and `restore` and `verify` for its archive. */
 import { Database } from '../../audit/archive/postgres/database.ts';
-import { signedSpans, verifySpan } from '../../audit/archive/s3/heads.ts';
+import { signedSpans, type SpanCheck, verifySpan } from '../../audit/archive/s3/heads.ts';
 import { InGlacier, Objects } from '../../audit/archive/s3/objects.ts';
 import { restoreDay } from '../../audit/archive/s3/restore.ts';
 import { reasonOf } from '../../audit/archive/retries.ts';
@@ -13,6 +13,7 @@ import type { S3Location } from '../../platform/config/urls/s3-url.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import type { LogLevel } from '../../platform/config/log-level.ts';
 import { type LogFormat, openLog } from '../../platform/log.ts';
+import { printable, quoted } from '../client/text.ts';
 import { CommandError, Exit, ignoreOutputErrors, onHangup } from '../exit.ts';
 
 export interface SinkFlags {
@@ -23,6 +24,7 @@ export interface SinkFlags {
   readonly kafkaKey?: string;
   readonly postgres: string;
   readonly s3: S3Location | undefined;
+  readonly retentionDays: number | undefined;
   readonly metrics: HostAndPort | undefined;
   readonly log: LogFormat;
   readonly logLevel: LogLevel;
@@ -49,11 +51,13 @@ export async function sink(flags: SinkFlags): Promise<void> {
     certPath: flags.kafkaCert,
     keyPath: flags.kafkaKey,
   });
-  const { postgres, s3, metrics } = flags;
-  await runSink({ kafka, postgres, s3, metrics }, report, stop.signal).catch((error: Error) => {
-    if (!error.message.startsWith('cannot listen')) throw error;
-    throw new CommandError(Exit.unavailable, error.message, { cause: error });
-  });
+  const { postgres, s3, retentionDays, metrics } = flags;
+  await runSink({ kafka, postgres, s3, retentionDays, metrics }, report, stop.signal).catch(
+    (error: Error) => {
+      if (!error.message.startsWith('cannot listen')) throw error;
+      throw new CommandError(Exit.unavailable, error.message, { cause: error });
+    },
+  );
   process.exit(0);
 }
 
@@ -64,7 +68,7 @@ export async function restore(day: string, postgres: string, s3: S3Location): Pr
     const events = await restoreDay(database, new Objects(s3), day);
     if (events === 0) throw new CommandError(Exit.noInput, `S3 has no events for ${day}`);
     process.stdout.write(
-      `${events} events of ${day} are restored and stay in PostgreSQL for ${LIMITS.archiveDays} days\n`,
+      `${events} events of ${day} are restored and stay in PostgreSQL for at least ${LIMITS.archiveDays} days\n`,
     );
   } catch (error) {
     if (error instanceof CommandError || error instanceof ConfigError) throw error;
@@ -78,16 +82,40 @@ export async function restore(day: string, postgres: string, s3: S3Location): Pr
   }
 }
 
+const NO_KEY =
+  "cannot tell who signed the heads, because anyone who can write to S3 could have: pass the cluster's public key " +
+  'as --key. The service logs it with "this process signs the heads of the audit trail"';
+const UNSIGNED =
+  'cannot check the events that no signature covers: signed heads were deleted from S3, or have not arrived there';
+
+interface SpanReport extends SpanCheck {
+  readonly cluster: string;
+  readonly key: string;
+  readonly from: string;
+  readonly to: string;
+  /** The signer is the expected one, and no event lacks a signature. */
+  readonly complete: boolean;
+}
+
+function describe({ events, unsigned, problems, key, from, to, complete }: SpanReport): string {
+  const unchecked = unsigned > 0 ? `${unsigned} further events are not signed` : 'the signer is not checked';
+  const passed = complete ? 'nothing is missing or changed' : unchecked;
+  const found = problems.length === 0 ? passed : `${problems.length} problems`;
+  return [...problems, `${events} events, signed from ${from} to ${to} with ${key}: ${found}`]
+    .map(printable)
+    .join('\n');
+}
+
 export interface VerifyStoredFlags {
-  /** The public key of the cluster. Without it, any key is accepted. */
+  /** The public key of the cluster. Without it, the check cannot succeed. */
   readonly key?: string;
   readonly json?: boolean;
 }
 
 /**
- * Checks the events in PostgreSQL against the signed heads in S3. Returns true if it finds no problem.
+ * Checks the events in PostgreSQL against the signed heads in S3. Returns false if it finds a problem.
  *
- * @throws CommandError
+ * @throws CommandError: also if it finds no problem, but could not check the signer or some events
  */
 export async function verifyStored(
   postgres: string,
@@ -96,29 +124,28 @@ export async function verifyStored(
 ): Promise<boolean> {
   const database = new Database(postgres);
   try {
-    const spans = (await signedSpans(new Objects(s3), Date.now())).filter(
-      ({ first, last }) => first.key === last.key && (key ?? last.key) === last.key,
-    );
+    const now = Date.now();
+    const all = await signedSpans(new Objects(s3), now);
+    const spans = all.filter(({ last }) => (key ?? last.key) === last.key);
     if (spans.length === 0)
       throw new CommandError(
         Exit.noInput,
         `S3 has no heads that ${key ?? 'a cluster'} signed in the last few days and more than a minute ago`,
       );
-    let isIntact = true;
+    for (const { last } of all.filter((span) => !spans.includes(span)))
+      process.stderr.write(`holdfast: cluster ${quoted(last.cluster)} has another key, and is not checked\n`);
+    const reports: SpanReport[] = [];
     for (const span of spans) {
-      const { events, problems } = await verifySpan(database, span);
       const { cluster, key: signedWith, time: to } = span.last;
-      const from = span.first.time;
-      const found = problems.length === 0 ? 'nothing is missing or changed' : `${problems.length} problems`;
-      const lines = [
-        ...problems,
-        `${events} events, signed from ${from} to ${to} with ${signedWith}: ${found}`,
-      ];
-      const object = { cluster, key: signedWith, from, to, events, problems };
-      process.stdout.write(`${json ? JSON.stringify(object) : lines.join('\n')}\n`);
-      isIntact &&= problems.length === 0;
+      const checked = await verifySpan(database, span, now);
+      const complete = key !== undefined && checked.unsigned === 0;
+      const report = { cluster, key: signedWith, from: span.first.time, to, ...checked, complete };
+      process.stdout.write(`${json ? JSON.stringify(report) : describe(report)}\n`);
+      reports.push(report);
     }
-    return isIntact;
+    if (reports.some(({ problems }) => problems.length > 0)) return false;
+    if (reports.every(({ complete }) => complete)) return true;
+    throw new CommandError(Exit.unavailable, key === undefined ? NO_KEY : UNSIGNED);
   } catch (error) {
     if (error instanceof CommandError) throw error;
     throw new CommandError(Exit.unavailable, `the archive can't be checked: ${reasonOf(error)}`, {

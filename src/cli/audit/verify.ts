@@ -2,7 +2,9 @@
 import type { AuditEvent } from '../../audit/event.ts';
 import { AuditLog } from '../../audit/log/log.ts';
 import { type Holder, verifySlot } from '../../audit/verify.ts';
+import type { LockState } from '../../client/protocol/response.ts';
 import { queryOf } from '../../client/transport/reading.ts';
+import { NEVER } from '../client/history.ts';
 import { withinRateLimit } from '../client/rate-limit.ts';
 import { readLock } from '../client/read-lock.ts';
 import { openClient, type ServiceFlags } from '../client/service.ts';
@@ -22,13 +24,15 @@ interface Checked {
   readonly holders: Map<string, Holder>;
   /** For each slot, the fencing token up to which grants may have been deleted because of their age. */
   readonly deletedUpTo: Map<number, number>;
+  /** For each slot with events in the default namespace, one of its locks. */
+  readonly names: Map<number, string>;
   /** Undefined if retention has deleted nothing. Otherwise when the oldest events left were written, if any are. */
   readonly keptSince: string | null | undefined;
 }
 
 const PAGE = 1_000;
-/** No event has this time, so a query for it reads nothing. */
-const NEVER = '9999-01-01T00:00:00Z';
+/** How many slots are read from the service at once. */
+const READS = 64;
 /**
  * A claim granted at least this long before the check began must be in the service's first list, despite
  * clock skew.
@@ -39,8 +43,7 @@ const SETTLED_MS = 5_000;
 export async function verify(flags: VerifyFlags): Promise<boolean> {
   const startedAt = Date.now();
   const before = flags.offline ? undefined : await readHeld(flags);
-  // The service responds to a history query only once the log has everything that was committed before it.
-  if (before !== undefined) await readLock('-', `/history?limit=1&from=${NEVER}`, flags);
+  if (before !== undefined) await catchUp(flags);
   const checked = await checkLog(flags.audit);
   const after = flags.offline ? undefined : await readHeld(flags);
   const { problems, events, slots, holders, keptSince } = checked;
@@ -51,6 +54,7 @@ export async function verify(flags: VerifyFlags): Promise<boolean> {
       if (fencingToken <= unknownUpTo(await historyOf(name, flags), checked)) continue;
       problems.push(`${quoted(name)} is held with fencing token ${fencingToken}, but not in the log`);
     }
+    problems.push(...(await findBehind(checked, flags)));
     const settled = new Date(startedAt - SETTLED_MS).toISOString();
     // A grant with a later time than this was recorded by a wrong clock, and may be old.
     const future = new Date(Date.now() + SETTLED_MS).toISOString();
@@ -73,6 +77,38 @@ export async function verify(flags: VerifyFlags): Promise<boolean> {
   return problems.length === 0;
 }
 
+/** The service responds to a history query only once the log has everything that was committed before it. */
+async function catchUp(flags: ServiceFlags): Promise<void> {
+  await readLock('-', `/history?limit=1&from=${NEVER}`, flags);
+}
+
+/** A chain that merely ends early is intact, and gets its `gap` only with the slot's next event. */
+async function findBehind({ names }: Checked, flags: VerifyFlags): Promise<string[]> {
+  const revisions = new Map<number, number>();
+  const unread = names.entries();
+  const readAll = async (): Promise<void> => {
+    for (const [slot, name] of unread)
+      revisions.set(slot, (await readLock<LockState>(name, '', flags)).revision);
+  };
+  await Promise.all(Array.from({ length: READS }, readAll));
+  await catchUp(flags);
+  const log = AuditLog.openToRead(flags.audit);
+  const problems = [...revisions].flatMap(([slot, revision]) => {
+    const logged = log.revisionOf(slot);
+    return logged < revision ? `slot ${slot}: no events of numbers ${logged + 1} to ${revision}` : [];
+  });
+  await log.close();
+  return problems;
+}
+
+function lockOf(texts: Iterable<string>): string | undefined {
+  for (const text of texts) {
+    const { lock, namespace } = JSON.parse(text) as AuditEvent;
+    if (lock !== undefined && namespace === undefined) return lock;
+  }
+  return undefined;
+}
+
 async function checkLog(folder: string): Promise<Checked> {
   const log = AuditLog.openToRead(folder);
   const { isShortened, oldestMs } = log;
@@ -83,6 +119,7 @@ async function checkLog(folder: string): Promise<Checked> {
     problems: [],
     holders: new Map(),
     deletedUpTo: new Map(),
+    names: new Map(),
     keptSince: isShortened ? oldest : undefined,
   };
   for (const [slot, head] of log.heads()) {
@@ -91,6 +128,8 @@ async function checkLog(folder: string): Promise<Checked> {
     if (events === 0 && isShortened) continue;
     checked.events += events;
     checked.slots++;
+    const name = problems.length === 0 ? lockOf(log.eventsOfSlot(slot)) : undefined;
+    if (name !== undefined) checked.names.set(slot, name);
     checked.problems.push(...problems.map((problem) => `slot ${slot}: ${problem}`));
     for (const holder of holders.values())
       checked.holders.set(`${holder.lock} ${holder.fencingToken}`, holder);

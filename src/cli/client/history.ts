@@ -12,6 +12,8 @@ import { printable, quoted, showDuration } from './text.ts';
 interface Page {
   readonly events: readonly ShownEvent[];
   readonly nextCursor?: string;
+  /** How far the log has followed the lock's slot. */
+  readonly revision?: number;
 }
 
 type ReadPage = (query: string) => Promise<Page>;
@@ -33,6 +35,10 @@ export interface AtFlags extends HistoryFlags {
 }
 
 const PAGE = 1_000;
+/** No event has this time, so a query from it reads nothing. */
+export const NEVER = '9999-01-01T00:00:00Z';
+const BEHIND =
+  "the log lacks the latest events of the lock's slot: it is an older copy, or a process ran without --audit";
 const TIMEOUT_MS = 10_000;
 const HEADER: Row = [
   'TIME',
@@ -61,7 +67,15 @@ export async function history(
   const read: ReadPage = (query) => readLock(name, `/history?${query}`, flags);
   if (flags.at === undefined) return show(events ?? eventsOf(read, flags), flags);
   const { at } = flags;
+  // The state comes first, so that a log that has everything is never behind it.
   const state = await readLock<LockState>(name, '', flags).catch(() => undefined);
+  const { revision } = await read(queryOf({ limit: 1, from: NEVER }));
+  if (revision === undefined)
+    throw new CommandError(
+      Exit.unavailable,
+      'the server is too old for --at: upgrade it to the version of this command',
+    );
+  const isBehind = state !== undefined && revision < state.revision;
   const holdersNow = state?.holders.map(({ fencingToken, mode, permits, owner }) => {
     return {
       fencingToken,
@@ -71,8 +85,13 @@ export async function history(
       owner,
     };
   });
-  const trail: Trail = { ...trailOf(read), latestTime: latestTime(), holdersNow: holdersNow ?? 'unknown' };
-  showHolders(await holdersAt(trail, at), at, name, flags);
+  const trail: Trail = {
+    ...trailOf(read),
+    latestTime: latestTime(),
+    holdersNow: isBehind ? 'unknown' : (holdersNow ?? 'unknown'),
+  };
+  const found = await holdersAt(trail, at);
+  showHolders(isBehind && !found.complete ? { ambiguity: BEHIND, ...found } : found, at, name, flags);
 }
 
 /** @param events the events of this principal, newest first; by default they are read from the service */

@@ -79,7 +79,7 @@ export interface HoldersAt {
   /** True if there was no other holder. */
   readonly complete: boolean;
   readonly gaps: readonly ShownEvent[];
-  /** Why a wrong clock or the trails of several clusters leave the result open, if they do. */
+  /** Why a wrong clock, a log that is behind or the trails of several clusters leave the result open, if they do. */
   readonly ambiguity?: string;
 }
 

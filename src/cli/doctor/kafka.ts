@@ -18,6 +18,7 @@ import { findBroker } from '../../audit/kafka/connection.ts';
 import { causesOf, errorsIn } from '../../audit/kafka/errors.ts';
 import { AUDIT_TOPIC } from '../../audit/kafka/event-batch.ts';
 import { REJECTIONS_TOPIC } from '../../audit/kafka/rejections.ts';
+import { topicLayout } from '../../audit/kafka/topics.ts';
 import { HEADS_TOPIC } from '../../audit/signed-heads.ts';
 import type { KafkaSettings } from '../../platform/config/kafka.ts';
 import { all, Check, type Finding } from '../../platform/finding.ts';
@@ -28,6 +29,7 @@ const UNREACHABLE = 'start the broker, or correct --kafka and the --kafka-… se
 const SEE_LOG = "look for the cause in the broker's log";
 const UNKNOWN_TOPIC = 3;
 const TOPIC_AUTHORIZATION_FAILED = 29;
+const NOT_CONTROLLER = 41;
 
 type Metadata = metadataV9.MetadataResponse;
 type Permission = 'Write' | 'Read';
@@ -107,7 +109,7 @@ function checkTopic(
     const missing = needs.filter((permission) => !allows(permission)).join(' and ');
     if (missing !== '')
       return check.fail(`the permission ${missing} is missing`, `grant ${missing} on the topic`);
-    const configs = await configsOf(connection, ConfigResourceTypes.TOPIC, name);
+    const configs = await configsOf(connection, name);
     const replicasMin = Number(configs.get('min.insync.replicas') ?? 1);
     const stuck = partitions.find(
       // A minimum above the number of replicas is reported as a setting, below.
@@ -153,36 +155,27 @@ async function checkCreation(
   { brokers }: Metadata,
   name: string,
 ): Promise<Finding> {
-  const topic = { name, numPartitions: -1, replicationFactor: -1, assignments: [], configs: [] };
+  const { partitions: numPartitions, replicas, configs } = topicLayout(brokers.length);
+  const topic = { name, numPartitions, replicationFactor: replicas, assignments: [], configs };
   const validated = await responseOf(
     createTopicsV7.api.async(connection, [topic], LIMITS.kafkaTimeoutMs, true),
   );
-  if (validated.topics[0].errorCode === TOPIC_AUTHORIZATION_FAILED)
+  const [{ errorCode, errorMessage }] = validated.topics;
+  if (errorCode === TOPIC_AUTHORIZATION_FAILED)
     return check.fail('does not exist, and the permission Create is missing', 'create the topic');
-  // A broker describes only its own settings, and it is not known which one the connection leads to.
-  const configs = await Promise.all(
-    brokers.map(({ nodeId }) => configsOf(connection, ConfigResourceTypes.BROKER, String(nodeId))),
-  );
-  const creates = configs.map((one) => one.get('auto.create.topics.enable')).find((value) => value);
-  if (creates === 'true') return check.ok('does not exist yet; the first use creates it');
-  if (creates === 'false')
-    return check.fail('does not exist, and the brokers create no topics', 'create the topic');
-  return check.warn('does not exist, and the brokers may not create topics', 'create the topic');
+  // With ZooKeeper, only the controller validates a topic.
+  if (errorCode === 0 || errorCode === NOT_CONTROLLER)
+    return check.ok(`does not exist yet; the first use creates it; replicas: ${replicas}`);
+  return check.fail(`does not exist, and can't be created: ${errorMessage ?? errorCode}`, 'create the topic');
 }
 
 /** Returns nothing without the permission DescribeConfigs, which Holdfast does not need. */
 async function configsOf(
   connection: Connection,
-  resourceType: describeConfigsV4.DescribeConfigsRequestResource['resourceType'],
   resourceName: string,
 ): Promise<Map<string, string | null | undefined>> {
-  const configurationKeys = [
-    'min.insync.replicas',
-    'cleanup.policy',
-    'max.message.bytes',
-    'auto.create.topics.enable',
-  ];
-  const resources = [{ resourceType, resourceName, configurationKeys }];
+  const configurationKeys = ['min.insync.replicas', 'cleanup.policy', 'max.message.bytes'];
+  const resources = [{ resourceType: ConfigResourceTypes.TOPIC, resourceName, configurationKeys }];
   const { results } = await responseOf(describeConfigsV4.api.async(connection, resources, false, false));
   return new Map(results[0].configs.map(({ name, value }) => [name, value]));
 }

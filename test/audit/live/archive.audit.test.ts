@@ -213,19 +213,32 @@ describe.skipIf(kafkaMissing || postgresMissing)('the archive of the audit trail
     await producer.send(batchOf(events));
     const span = { first, last: await sign(2) };
     const verify = (...args: string[]): ReturnType<typeof holdfast> =>
-      holdfast(['audit', 'verify', '--postgres', url, '--json', ...args], folder.path, settings);
+      holdfast(['audit', 'verify', '--postgres', '--json', ...args], folder.path, {
+        ...settings,
+        HOLDFAST_POSTGRES: url,
+      });
     const { key } = first;
     await until(async () => {
       const { code, stdout } = await verify('--key', key);
       expect(code).toBe(0);
       expect(JSON.parse(stdout)).toMatchObject({ key, events: 4, problems: [] });
     }, WAIT);
+    const keyless = await verify();
+    expect([keyless.code, JSON.parse(keyless.stdout).complete]).toEqual([69, false]);
+    expect(keyless.stderr).toContain('--key');
     expect(await verify('--key', 'another')).toMatchObject({ code: 66 });
 
     const [table, where] = ['holdfast_audit.events', `WHERE cluster = 'signed' AND number`];
     const edit = `UPDATE ${table} SET event = replace(event, '"granted"', '"renewed"') ${where}`;
     await query(`CREATE TABLE kept AS SELECT * FROM ${table} ${where} > 0`);
     const database = new Database(url);
+    // As if the later signatures had been deleted.
+    const inAnHour = Date.now() + 3_600_000;
+    expect(await verifySpan(database, { first, last: first }, inAnHour)).toMatchObject({
+      events: 0,
+      unsigned: 4,
+    });
+    expect(await verifySpan(database, span, inAnHour)).toMatchObject({ events: 4, unsigned: 0 });
     for (const [change, found] of [
       [`${edit} = 2`, '/3/0 does not follow'],
       [`${edit} = 4`, '/4/0 was changed'],

@@ -2,9 +2,11 @@
 import { spawn } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { ConfigResourceTypes } from '@platformatic/kafka';
 import { Client } from 'pg';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { AUDIT_TOPIC } from '../../../src/audit/kafka/event-batch.ts';
+import { HEADS_TOPIC } from '../../../src/audit/signed-heads.ts';
 import { verifySlot } from '../../../src/audit/verify.ts';
 import { createAuthority } from '../../../src/cli/dev/local-authority.ts';
 import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
@@ -53,17 +55,6 @@ async function startBrokers(folder: string): Promise<TestKafka[]> {
   return TestKafka.startCluster(3, {
     secure: { ...(await authority.issue()), ...login, clientCert: authority.cert },
   });
-}
-
-async function createTopics(): Promise<void> {
-  const [name, value] = fromGuide(/--config (\S+)/)[0].split('=');
-  const options = {
-    topics: fromGuide(/^for topic in (.*);/m),
-    partitions: Number(fromGuide(/--partitions (\d+)/)),
-    replicas: Number(fromGuide(/--replication-factor (\d+)/)),
-    configs: [{ name, value }],
-  };
-  await brokers[0].administer((admin) => admin.createTopics(options));
 }
 
 async function startSink(postgresUrl: string): Promise<void> {
@@ -126,7 +117,6 @@ describe.skipIf(etcdMissing || kafkaMissing || postgresMissing)('three brokers',
     stops.push(() => Promise.all(brokers.map((broker) => broker.kill().then(() => broker.stop()))));
     const [etcd, postgres] = await Promise.all([startTestEtcd(), startPostgres(folder.path)]);
     stops.push(() => Promise.all([etcd.stop(), postgres.stop()]));
-    await createTopics();
     const args = fromGuide(/^npm start -- (--kafka .*)/m).map((word) =>
       /\.(pem|yaml)$/.test(word) ? join(folder.path, word) : word,
     );
@@ -142,6 +132,25 @@ describe.skipIf(etcdMissing || kafkaMissing || postgresMissing)('three brokers',
   });
 
   it('make the sink ready before the first event', () => expectSinkStatus(200));
+
+  it('get the topics that the guide recommends', async () => {
+    const topics = [AUDIT_TOPIC, HEADS_TOPIC];
+    const found = await until(() => brokers[0].administer((admin) => admin.metadata({ topics })), WAIT);
+    const configs = Array.from(GUIDE.matchAll(/--config (\S+)=(\S+)/g), ([, name, value]) => ({
+      name,
+      value,
+    }));
+    for (const topic of topics) {
+      const { partitions } = found.topics.get(topic)!;
+      expect(partitions).toHaveLength(Number(fromGuide(/--partitions (\d+)/)));
+      expect(partitions[0].replicas).toHaveLength(Number(fromGuide(/--replication-factor (\d+)/)));
+      const resources = [{ resourceType: ConfigResourceTypes.TOPIC, resourceName: topic }];
+      const [described] = await brokers[0].administer((admin) => admin.describeConfigs({ resources }));
+      expect(described.configs).toEqual(
+        expect.arrayContaining(configs.map((one) => expect.objectContaining(one))),
+      );
+    }
+  });
 
   it.each([
     [1, 'shutDown'],

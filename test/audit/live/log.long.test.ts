@@ -1,12 +1,18 @@
 /** The audit log of a real process, which is killed under load. */
 import { spawnSync } from 'node:child_process';
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { open as openLmdb } from 'lmdb';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { holdfast } from '../../cli/command.ts';
 import { HttpClient } from '../../e2e/http.ts';
-import { type HoldfastServer, startHoldfast, temporaryFolder } from '../../../harness/servers/holdfast.ts';
+import {
+  type HoldfastServer,
+  pause,
+  spawnHoldfast,
+  startHoldfast,
+  temporaryFolder,
+} from '../../../harness/servers/holdfast.ts';
 import { until } from '../../../harness/patience.ts';
 
 const ARGS = ['--audit', 'audit'];
@@ -49,6 +55,65 @@ function stepClock(path: string, days: number): string[] {
   writeFileSync(join(path, 'step.cjs'), `const { now } = Date; Date.now = () => now() + ${days * DAY_MS};`);
   return ['--require', './step.cjs'];
 }
+
+it.for(['an older copy', 'a run without it'])(
+  'a log that is behind after %s cannot tell',
+  async (loss, { onTestFinished }) => {
+    const own = join(folder.path, loss);
+    mkdirSync(own);
+    const serve = async (args: string[]): Promise<HoldfastServer> => {
+      const server = await startHoldfast({ folder: own, args });
+      onTestFinished(() => server.kill());
+      return server;
+    };
+    /** Returns a time at which the lock was held. */
+    const hold = async ({ url }: HoldfastServer): Promise<string> => {
+      const http = new HttpClient(url);
+      const { body } = await http.acquire('deploy', { ttlMs: 600_000 });
+      const time = new Date(Date.now() + 1).toISOString();
+      await pause(5);
+      await http.release('deploy', body.lockToken);
+      return time;
+    };
+    let server = await serve(ARGS);
+    const known = await hold(server);
+    await server.stop();
+    cpSync(join(own, 'audit'), join(own, 'copy'), { recursive: true });
+    server = await serve(loss === 'an older copy' ? ARGS : []);
+    const missed = await hold(server);
+    await server.stop();
+    // The shard drops the events that the log has read.
+    if (loss === 'an older copy') await (await serve(ARGS)).stop();
+    server = await serve(['--audit', 'copy']);
+    const run = (...args: string[]) => holdfast(['audit', ...args, '--url', server.url], own);
+    expect(await run('history', 'deploy', '--at', missed)).toMatchObject({
+      code: 69,
+      stderr: expect.stringContaining('an older copy'),
+    });
+    expect(await run('history', 'deploy', '--at', known)).toMatchObject({ code: 0 });
+    expect(await run('verify', '--audit', 'copy')).toMatchObject({
+      code: 1,
+      stdout: expect.stringContaining('no events of'),
+    });
+  },
+);
+
+it('a second process is turned away from a log', async ({ onTestFinished }) => {
+  const [first, second] = ['first', 'second'].map((name) => join(folder.path, name));
+  mkdirSync(first);
+  const args = ['--audit', join(folder.path, 'shared')];
+  await (await startHoldfast({ folder: first, args })).stop();
+  // The copy is the same cluster, as processes with shards in etcd would be.
+  cpSync(first, second, { recursive: true });
+  const server = await startHoldfast({ folder: first, args });
+  onTestFinished(() => server.kill());
+  const other = await spawnHoldfast({ folder: second, args });
+  onTestFinished(() => other.kill());
+  expect([(await other.ended).code, other.output]).toEqual([
+    78,
+    expect.stringContaining('in use by another'),
+  ]);
+});
 
 describe('one process with embedded shards', () => {
   let server: HoldfastServer;

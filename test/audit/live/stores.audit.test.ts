@@ -16,7 +16,7 @@ import {
   firstCompleteDay,
   isBehind,
 } from '../../../src/audit/archive/postgres/queries.ts';
-import { Retention } from '../../../src/audit/archive/postgres/retention.ts';
+import { type OldDaysPolicy, Retention } from '../../../src/audit/archive/postgres/retention.ts';
 import { storedUntil, storeProgress } from '../../../src/audit/archive/progress.ts';
 import { runSink } from '../../../src/audit/archive/sink.ts';
 import { systemClock } from '../../../src/platform/clock.ts';
@@ -272,11 +272,19 @@ describe.skipIf(postgresMissing)('the archive', () => {
     expect(await restoreDay(database, objectsOf(), OLD_DAY)).toBe(2);
   });
 
+  it('deletes days without an archive only under a retention that was set, and by that one', async () => {
+    await database.insert([eventAt(400, 1), eventAt(40, 2), eventAt(9, 3), eventAt(3, 4)]);
+    await archive(new OldDays(database, undefined, run));
+    expect([await numbersIn(database), run.health.overdueDays]).toEqual([[4, 3, 2, 1], 0]);
+    await archive(new OldDays(database, undefined, run, new Retention(database, 30)));
+    expect(await numbersIn(database)).toEqual([4, 3]);
+  });
+
   it('leaves old days to the sink that has the lease, until that expires', async () => {
     await database.insert([eventAt(9, 1)]);
     const admin = await connect(url);
     await admin.query(`INSERT INTO holdfast_audit.archiver VALUES (true, gen_random_uuid(), 'infinity')`);
-    const oldDays = new OldDays(database, undefined, run);
+    const oldDays = new OldDays(database, undefined, run, new Retention(database, 7));
     expect(await oldDays.archive()).toBe(false);
     await admin.query('UPDATE holdfast_audit.archiver SET until = now()');
     await archive(oldDays);
@@ -378,10 +386,10 @@ describe.skipIf(postgresMissing)('the archive', () => {
 
   describe('with wall clocks that step', () => {
     /** A sink whose clocks the test sets. */
-    function startSink(objects?: Objects) {
+    function startSink(objects?: Objects, policy: OldDaysPolicy = objects ? 'archive' : 7) {
       const time = { ranMs: 0, wallMs: NOW };
       const clock = { ...systemClock, now: () => time.ranMs, wallMs: () => time.wallMs };
-      const retention = new Retention(database, objects !== undefined, clock);
+      const retention = new Retention(database, policy, clock);
       const oldDays = new OldDays(database, objects, run, retention);
       const store = async (...events: ArchivedEvent[]): Promise<void> => {
         await retention.keep(daysOf(events));

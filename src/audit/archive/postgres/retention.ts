@@ -12,26 +12,31 @@ import { EVENTS, SCHEMA } from './schema.ts';
 
 /** While events arrive for a day, a sink raises its countdown this often, and by as much more. */
 const RAISE_EVERY_MS = 60_000;
-const RETENTION_MS = LIMITS.archiveDays * DAY_MS;
 
-/** How long the day has left by the earlier of the two wall clocks. $2 is the sink's. */
+/** How long the day has left by the earlier of the two wall clocks. $2 is the sink's, and $3 the retention in days. */
 const WALL_LEFT_MS = `(1000 * extract(epoch FROM
-  (day + ${LIMITS.archiveDays + 1})::timestamptz - least(now(), $2::timestamptz)))::bigint`;
+  (day + $3::integer + 1)::timestamptz - least(now(), $2::timestamptz)))::bigint`;
 
 /**
  * Events that are already too old when they arrive were probably dated by a wrong clock, unless the database has no
  * newer ones yet. Then they are Kafka's backlog.
  */
 const RAISE = `
-  INSERT INTO ${SCHEMA}.kept SELECT day, ${RETENTION_MS + RAISE_EVERY_MS}, now() FROM unnest($1::date[]) AS day
-  WHERE ${WALL_LEFT_MS} > 0 OR NOT $3 AND EXISTS (
+  INSERT INTO ${SCHEMA}.kept SELECT day, $3::integer * ${DAY_MS}::bigint + ${RAISE_EVERY_MS}, now() FROM unnest($1::date[]) AS day
+  WHERE ${WALL_LEFT_MS} > 0 OR NOT $4 AND EXISTS (
     SELECT FROM ${EVENTS} WHERE time >= (SELECT min(day) FROM ${SCHEMA}.kept WHERE left_ms > 0))
   ON CONFLICT (day) DO UPDATE SET left_ms = greatest(kept.left_ms, excluded.left_ms), counted_at = now()`;
 
-/** Empty days, and those that older versions stored, begin with what the wall clocks leave them. */
+const LEFT_MS_MAX = `($3::integer + 1) * ${DAY_MS}::bigint`;
+
+/**
+ * Empty days, and those that older versions stored, begin with what the wall clocks leave them. A countdown of a
+ * longer retention is shortened.
+ */
 const BEGIN_COUNTDOWNS = `
-  INSERT INTO ${SCHEMA}.kept SELECT day, greatest(0, least(${WALL_LEFT_MS}, ${RETENTION_MS + DAY_MS})), now()
-  FROM unnest($1::date[]) AS day ON CONFLICT DO NOTHING`;
+  INSERT INTO ${SCHEMA}.kept SELECT day, greatest(0, least(${WALL_LEFT_MS}, ${LEFT_MS_MAX})), now()
+  FROM unnest($1::date[]) AS day
+  ON CONFLICT (day) DO UPDATE SET left_ms = ${LEFT_MS_MAX} WHERE kept.left_ms > ${LEFT_MS_MAX}`;
 
 /** `counted_at` keeps several sinks from counting the same time. If its clock steps, $1 still limits the count. */
 const COUNT_DOWN = `
@@ -41,18 +46,23 @@ const COUNT_DOWN = `
 const OVERDUE = `
   SELECT day::text, left_ms::float8 AS "leftMs" FROM ${SCHEMA}.kept WHERE day = ANY ($1::date[]) AND ${WALL_LEFT_MS} <= 0`;
 
+/** S3 gets the days that leave, or they are deleted after this many days. Undefined: they stay. */
+export type OldDaysPolicy = 'archive' | number | undefined;
+
 export class Retention {
   private readonly database: Database;
-  private readonly hasArchive: boolean;
+  private readonly policy: OldDaysPolicy;
+  /** A sink that keeps everything still raises the countdowns, for other sinks and for later settings. */
+  private readonly days: number;
   private readonly clock: Clock;
   /** By day, on the monotonic clock. */
   private readonly raisedAt = new Map<string, number>();
   private countedAt: number;
 
-  /** @param hasArchive whether S3 gets the days that leave. Events that arrive too old then need not wait */
-  constructor(database: Database, hasArchive: boolean, clock: Clock = systemClock) {
+  constructor(database: Database, policy: OldDaysPolicy, clock: Clock = systemClock) {
     this.database = database;
-    this.hasArchive = hasArchive;
+    this.policy = policy;
+    this.days = typeof policy === 'number' ? policy : LIMITS.archiveDays;
     this.clock = clock;
     this.countedAt = clock.now();
   }
@@ -64,7 +74,9 @@ export class Retention {
     const raised = [...days].filter((day) => !this.raisedAt.has(day));
     if (raised.length === 0) return;
     await this.database.prepare();
-    await this.change((client) => client.query(RAISE, [raised, this.wallTime(), this.hasArchive]));
+    // Events that arrive too old need not wait if S3 gets them.
+    const values = [raised, this.wallTime(), this.days, this.policy === 'archive'];
+    await this.change((client) => client.query(RAISE, values));
     for (const day of raised) this.raisedAt.set(day, now);
   }
 
@@ -77,10 +89,12 @@ export class Retention {
 
   /** Returns those of the days that are too old by the wall clocks, with their countdowns. At 0 a day may leave. */
   async findOverdue(days: readonly string[]): Promise<Map<string, number>> {
+    if (this.policy === undefined) return new Map();
     await this.countDown();
+    const values = [days, this.wallTime(), this.days];
     const { rows } = await this.change(async (client) => {
-      await client.query(BEGIN_COUNTDOWNS, [days, this.wallTime()]);
-      return client.query<{ day: string; leftMs: number }>(OVERDUE, [days, this.wallTime()]);
+      await client.query(BEGIN_COUNTDOWNS, values);
+      return client.query<{ day: string; leftMs: number }>(OVERDUE, values);
     });
     return new Map(rows.map(({ day, leftMs }) => [day, leftMs]));
   }

@@ -17,6 +17,9 @@ import type { Objects } from './objects.ts';
 import { eventsOfCluster, type StoredEvent } from '../postgres/queries.ts';
 import type { SinkRun } from '../retries.ts';
 
+/** An event is signed within about a minute. One that is this far outside the signatures should have had one. */
+const UNSIGNED_SLACK_MS = 600_000;
+
 export const GROUP = 'holdfast-audit-heads';
 
 /** Runs until the sink stops, and then resolves or throws an AbortError. */
@@ -96,13 +99,24 @@ export async function signedSpans(objects: Objects, now: number): Promise<Signed
   );
 }
 
-/** Verifies all events between the two ends of a span. Returns one line per problem. */
+export interface SpanCheck {
+  readonly events: number;
+  /** Events of the last days that are outside the span, so that a change would go unnoticed. */
+  readonly unsigned: number;
+  /** One line per problem. */
+  readonly problems: string[];
+}
+
+/** Verifies all events between the two ends of a span. */
 export async function verifySpan(
   database: Database,
   { first, last }: SignedSpan,
-): Promise<{ events: number; problems: string[] }> {
-  const problems: string[] = [];
+  now = Date.now(),
+): Promise<SpanCheck> {
+  const problems = first.key === last.key ? [] : [`the heads of ${first.time} are signed with another key`];
   let events = 0;
+  let unsigned = 0;
+  const oldestMs = Date.parse(oldestDay(now));
   const left = new Map(last.heads);
   let current: { readonly slot: number; readonly verifier: SlotVerifier } | undefined;
   const begin = (slot: number): SlotVerifier => new SlotVerifier({ hash: first.heads.get(slot)?.hash });
@@ -116,7 +130,12 @@ export async function verifySpan(
   for await (const row of eventsOfCluster(database, last.cluster, dayOf(0))) {
     const { slot } = row;
     const [before, until] = [first.heads.get(slot), last.heads.get(slot)];
-    if (until === undefined || isAfter(row, until) || (before && !isAfter(row, before))) continue;
+    const isLate = until === undefined || isAfter(row, until);
+    if (isLate || (before && !isAfter(row, before))) {
+      const [time, dueBy] = [row.time.getTime(), isLate ? now : Date.parse(first.time)];
+      if (time > oldestMs + UNSIGNED_SLACK_MS && time < dueBy - UNSIGNED_SLACK_MS) unsigned++;
+      continue;
+    }
     if (current?.slot !== slot) {
       if (current !== undefined) end(current.slot, current.verifier);
       current = { slot, verifier: begin(slot) };
@@ -127,7 +146,7 @@ export async function verifySpan(
   }
   if (current !== undefined) end(current.slot, current.verifier);
   for (const slot of [...left.keys()]) end(slot, begin(slot));
-  return { events, problems };
+  return { events, unsigned, problems };
 }
 
 function isAfter(row: StoredEvent, head: SignedHead): boolean {

@@ -71,12 +71,12 @@ export class OldDays {
   private readonly reported = new Set<string>();
   private isBlocked = false;
 
-  /** @param objects if undefined, old days are dropped without a copy */
+  /** @param objects if undefined, the days that `retention` lets go are dropped without a copy */
   constructor(
     database: Database,
     objects: Objects | undefined,
     run: SinkRun,
-    retention = new Retention(database, objects !== undefined),
+    retention = new Retention(database, objects && 'archive'),
   ) {
     this.database = database;
     this.objects = objects;

@@ -11,6 +11,7 @@ import type { Bookmark } from '../../../storage/trail/readers.ts';
 import { readSummary, type Summary, type SummaryRecord } from '../../../storage/trail/summary.ts';
 import type { ChainIdentity } from '../../chain.ts';
 import type { Progress } from '../../follower.ts';
+import { publicKeyOf } from '../../signed-heads.ts';
 import type { Stage } from '../../stage.ts';
 import type { KafkaAccess } from '../access.ts';
 import type { EventSender } from '../event-batch.ts';
@@ -163,7 +164,10 @@ export class Summarizer {
       if (written === undefined) return void (await this.read());
       this.observe({ home, record: written });
     }
-    if (isNew) stage.report('info', 'this process signs the heads of the audit trail', {});
+    if (isNew)
+      stage.report('info', 'this process signs the heads of the audit trail', {
+        publicKey: publicKeyOf(this.context.identity),
+      });
     // In the background, so that a shard that is down doesn't delay the heartbeat.
     if (clock.now() >= this.collectAt) void this.collect(collector);
     this.signer.poll(home);
