@@ -111,7 +111,7 @@ export class Environment {
   private readonly lockReleases: (() => void)[];
   private readonly logCheck: NodeJS.Timeout;
   private users = 1;
-  /** The highest revision that this thread has seen in LMDB. */
+  /** The highest revision that this thread has seen in LMDB, outside a transaction, which could still fail. */
   private storedRevision = 0;
   private logPausedUntil = 0;
   /** The log has failed, and so has the attempt to save its commits in LMDB. */
@@ -264,7 +264,9 @@ export class Environment {
   dataFileState(): 'intact' | 'displaced' | 'overwritten' {
     if (this.isDisplaced()) return 'displaced';
     this.database.refresh();
-    return this.hasGoneBack() ? 'overwritten' : 'intact';
+    if (this.hasGoneBack()) return 'overwritten';
+    this.storedRevision = this.database.revision();
+    return 'intact';
   }
 
   private isDisplaced(): boolean {
@@ -272,10 +274,7 @@ export class Environment {
   }
 
   private hasGoneBack(): boolean {
-    const revision = this.database.revision();
-    if (revision < this.storedRevision) return true;
-    this.storedRevision = revision;
-    return false;
+    return this.database.revision() < this.storedRevision;
   }
 
   private dataFileLost(outcome: ShardOutcome): ShardError {

@@ -117,8 +117,15 @@ export const COMMIT_LOG_MUTATIONS: readonly Mutation[] = [
   {
     name: 'commit log: a commit is acknowledged although its file is lost',
     file: LOG,
-    find: '      this.checkFile();\n',
+    find: '      this.file.checkWritten(at, salt);\n',
     replace: '',
+    tests: STORE_TESTS,
+  },
+  {
+    name: 'commit log: a commit is acknowledged after an older copy has overwritten its file',
+    file: LOG,
+    find: '      this.checkLastFrame();\n    } catch',
+    replace: '    } catch',
     tests: STORE_TESTS,
   },
   {

@@ -48,7 +48,7 @@ it.skipIf(strace === undefined)(
     await once(child, 'close');
 
     const lines = readFileSync(trace, 'utf8').split('\n');
-    const opened = lines.filter((line) => line.includes('/data.mdb"'));
+    const opened = lines.filter((line) => line.includes('/data.mdb"') && !line.includes('O_RDONLY'));
     const throughMeta = /= (\d+)$/.exec(opened.find((line) => line.includes('O_DSYNC'))!)![1];
     const data = /= (\d+)$/.exec(opened.filter((line) => !line.includes('O_DSYNC')).at(-1)!)![1];
     const logOpened = lines.findIndex((line) => /commits\.dat".*O_DSYNC/.test(line));

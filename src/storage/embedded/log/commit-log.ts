@@ -62,6 +62,8 @@ export interface LogFile {
   write(at: number, frame: Buffer, isFirst: boolean): Promise<void>;
   /** Throws unless recovery would find the open file, with its size and header. */
   check(): void;
+  /** Like `check`, but cheap enough for every commit: recovery must find the frame that was just written. */
+  checkWritten(at: number, salt: number): void;
   /** Throws unless the block at this offset starts a frame with this salt. */
   checkFrame(at: number, salt: number): void;
 }
@@ -200,7 +202,8 @@ export class CommitLog {
     this.isWriting = true;
     try {
       await this.file.write(at, frame, isFirst);
-      this.checkFile();
+      this.file.checkWritten(at, salt);
+      this.checkLastFrame();
     } catch (error) {
       this.locked(() => {
         fields[Field.writesInFlight]--;
@@ -224,10 +227,15 @@ export class CommitLog {
     });
   }
 
-  /** Throws if the file has lost durable commits. An older copy of it lacks at least the last durable frame. */
+  /** Throws if the file has lost durable commits. */
   checkFile(): void {
-    const { fields } = this.shared;
     this.file.check();
+    this.checkLastFrame();
+  }
+
+  /** An older copy that was written over the file lacks at least the last durable frame. */
+  private checkLastFrame(): void {
+    const { fields } = this.shared;
     // The mutex keeps other threads from reusing the frame's blocks.
     this.locked(() => {
       const at = fields[Field.durableFrameAt];

@@ -130,17 +130,40 @@ export class DiskLogFile implements LogFile {
     if (!isHeaderOf(this.startOfBlock(0), opened.id)) this.fail(new LogLost(`${path} was overwritten`));
   }
 
+  /** It avoids `stat`: from Linux 6.13 on, that makes the next write update the inode, which slows it by half. */
+  checkWritten(at: number, salt: number): void {
+    if (this.opened !== undefined && this.pathHas(this.opened.id, at, salt)) return;
+    this.check();
+    this.fail(new LogLost(`${this.path} was overwritten`));
+  }
+
+  private pathHas(id: number, at: number, salt: number): boolean {
+    const { blockStart } = this;
+    let descriptor: number | undefined;
+    try {
+      descriptor = openSync(this.path, 'r');
+      return (
+        readSync(descriptor, blockStart, 0, 2, LOG_BYTES - 1) === 1 &&
+        isHeaderOf(readBlockStart(descriptor, 0, blockStart), id) &&
+        isFrameOf(readBlockStart(descriptor, at, blockStart), salt)
+      );
+    } catch (error) {
+      return (error as NodeJS.ErrnoException).code === 'ENOENT' ? false : this.fail(error);
+    } finally {
+      if (descriptor !== undefined) closeSync(descriptor);
+    }
+  }
+
   checkFrame(at: number, salt: number): void {
     if (!isFrameOf(this.startOfBlock(at), salt)) this.fail(new LogLost(`${this.path} was overwritten`));
   }
 
   private startOfBlock(at: number): Buffer {
     try {
-      readSync(this.opened!.descriptor, this.blockStart.fill(0), 0, BLOCK_START_BYTES, at);
+      return readBlockStart(this.opened!.descriptor, at, this.blockStart);
     } catch (error) {
-      this.fail(error);
+      return this.fail(error);
     }
-    return this.blockStart;
   }
 
   private fail(cause: unknown): never {
@@ -162,6 +185,11 @@ export class DiskLogFile implements LogFile {
     await this.written;
     if (opened !== undefined) closeSync(opened.descriptor);
   }
+}
+
+function readBlockStart(descriptor: number, at: number, target: Buffer): Buffer {
+  readSync(descriptor, target.fill(0), 0, BLOCK_START_BYTES, at);
+  return target;
 }
 
 /** Writes block by block, so that the page cache doesn't keep the file in large pages and flush those whole. */

@@ -40,6 +40,7 @@ export class ModelDisk {
       read: () => content ?? this.medium,
       prepare: () => void (file.id = FILE_ID),
       check: () => {},
+      checkWritten: () => {},
       checkFrame: () => {},
       write: (at: number, bytes: Buffer) =>
         new Promise<void>((resolve, reject) => {
