@@ -20,7 +20,7 @@ import { randomUUID } from 'node:crypto';
 import { mkdirSync } from 'node:fs';
 import type { RootDatabase } from 'lmdb';
 import { ConfigError } from '../../platform/config/error.ts';
-import { checkDataFile, hasDataFile, resetUnfinishedDataFile } from '../../storage/embedded/data-file.ts';
+import { checkDataFile, hasDataFile, prepareDataFile } from '../../storage/embedded/data-file.ts';
 import { areOnSameDisk, diskSpaceOf, fileUseOf } from '../../storage/embedded/disk-space.ts';
 import { lmdb } from '../../storage/embedded/lmdb.ts';
 import { transact } from '../../storage/embedded/open-transactions.ts';
@@ -135,7 +135,7 @@ export class AuditLog {
   /** @throws ConfigError if the folder contains other data, or the log of another cluster */
   static open(folder: string, cluster: string, retention: Retention): AuditLog {
     mkdirSync(folder, { recursive: true, mode: PRIVATE });
-    resetUnfinishedDataFile(folder);
+    prepareDataFile(folder);
     const db = openFolder(folder, false);
     const state = stateIn(db, folder) ?? {
       format: FORMAT,

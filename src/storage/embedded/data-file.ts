@@ -15,6 +15,7 @@
  */
 import { Buffer } from 'node:buffer';
 import {
+  appendFileSync,
   closeSync,
   existsSync,
   fstatSync,
@@ -59,12 +60,15 @@ export function hasDataFile(folder: string): boolean {
 }
 
 /** Call this before LMDB opens the folder for writing. LMDB takes an empty file for a new one. */
-export function resetUnfinishedDataFile(folder: string): void {
-  if (existsSync(dataFileOf(folder)) && isUnfinished(folder)) truncateSync(dataFileOf(folder));
+export function prepareDataFile(folder: string): void {
+  const path = dataFileOf(folder);
+  // lmdb-js would create the data file first, and a kill could leave it without the lock file.
+  if (!existsSync(path)) appendFileSync(join(folder, 'lock.mdb'), '');
+  else if (isUnfinished(folder)) truncateSync(path);
 }
 
 /**
- * LMDB creates its lock file, then the data file, and then writes both meta pages. Any other set of files shows a
+ * The lock file is created first, then the data file, and then its meta pages. Any other set of files shows a
  * truncated store: a used shard also has a commit log, and a copied backup has no lock file.
  */
 function isUnfinished(folder: string): boolean {

@@ -41,7 +41,7 @@ import { ConfigError } from '../../platform/config/error.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { inheritOwner } from '../owned-files.ts';
 import { ShardError, type ShardOutcome } from '../store.ts';
-import { checkDataFile, damagedFile, dataFileOf, hasDataFile, resetUnfinishedDataFile } from './data-file.ts';
+import { checkDataFile, damagedFile, dataFileOf, hasDataFile, prepareDataFile } from './data-file.ts';
 import { LmdbDatabase } from './database.ts';
 import { DiskGuard } from './disk-guard.ts';
 import { fileAt, type FileIdentity, isSameFile } from './file-identity.ts';
@@ -155,7 +155,7 @@ export class Environment {
     // Opening a shard that another process uses would reset that process's mutexes.
     if (mustLock)
       for (const path of isNew ? [folder] : [folder, this.dataPath]) lockReleases.push(lockShardPath(path));
-    if (mustLock) resetUnfinishedDataFile(folder);
+    if (mustLock) prepareDataFile(folder);
     const options: RootDatabaseOptionsWithPath = {
       path: folder,
       noSubdir: false,

@@ -48,6 +48,8 @@ it.skipIf(strace === undefined)(
     await once(child, 'close');
 
     const lines = readFileSync(trace, 'utf8').split('\n');
+    // After a kill, the lock file shows that an empty data file is new, and not a truncated backup.
+    expect(lines.find((line) => /\.mdb".*O_CREAT/.test(line))).toContain('lock.mdb');
     const opened = lines.filter((line) => line.includes('/data.mdb"') && !line.includes('O_RDONLY'));
     const throughMeta = /= (\d+)$/.exec(opened.find((line) => line.includes('O_DSYNC'))!)![1];
     const data = /= (\d+)$/.exec(opened.filter((line) => !line.includes('O_DSYNC')).at(-1)!)![1];
