@@ -24,15 +24,16 @@ interface Checked {
   readonly holders: Map<string, Holder>;
   /** For each slot, the fencing token up to which grants may have been deleted because of their age. */
   readonly deletedUpTo: Map<number, number>;
-  /** For each slot with events in the default namespace, one of its locks. */
+  /** For each slot with events in the default namespace, one of its locks; a held one saves a request. */
   readonly names: Map<number, string>;
   /** Undefined if retention has deleted nothing. Otherwise when the oldest events left were written, if any are. */
   readonly keptSince: string | null | undefined;
 }
 
+/** The service's claims, by name and fencing token. */
+type Held = Map<string, Pick<LockState, 'name' | 'revision'>>;
+
 const PAGE = 1_000;
-/** How many slots are read from the service at once. */
-const READS = 64;
 /**
  * A claim granted at least this long before the check began must be in the service's first list, despite
  * clock skew.
@@ -48,13 +49,13 @@ export async function verify(flags: VerifyFlags): Promise<boolean> {
   const after = flags.offline ? undefined : await readHeld(flags);
   const { problems, events, slots, holders, keptSince } = checked;
   if (before !== undefined && after !== undefined) {
-    for (const [key, name] of before) {
+    for (const [key, { name }] of before) {
       if (!after.has(key) || holders.has(key)) continue;
       const fencingToken = Number(key.slice(key.lastIndexOf(' ')));
       if (fencingToken <= unknownUpTo(await historyOf(name, flags), checked)) continue;
       problems.push(`${quoted(name)} is held with fencing token ${fencingToken}, but not in the log`);
     }
-    problems.push(...(await findBehind(checked, flags)));
+    problems.push(...(await findBehind(checked, after, flags)));
     const settled = new Date(startedAt - SETTLED_MS).toISOString();
     // A grant with a later time than this was recorded by a wrong clock, and may be old.
     const future = new Date(Date.now() + SETTLED_MS).toISOString();
@@ -83,14 +84,11 @@ async function catchUp(flags: ServiceFlags): Promise<void> {
 }
 
 /** A chain that merely ends early is intact, and gets its `gap` only with the slot's next event. */
-async function findBehind({ names }: Checked, flags: VerifyFlags): Promise<string[]> {
+async function findBehind({ names }: Checked, held: Held, flags: VerifyFlags): Promise<string[]> {
   const revisions = new Map<number, number>();
-  const unread = names.entries();
-  const readAll = async (): Promise<void> => {
-    for (const [slot, name] of unread)
-      revisions.set(slot, (await readLock<LockState>(name, '', flags)).revision);
-  };
-  await Promise.all(Array.from({ length: READS }, readAll));
+  const listed = new Map(Array.from(held.values(), ({ name, revision }) => [name, revision]));
+  for (const [slot, name] of names)
+    revisions.set(slot, listed.get(name) ?? (await readLock<LockState>(name, '', flags)).revision);
   await catchUp(flags);
   const log = AuditLog.openToRead(flags.audit);
   const problems = [...revisions].flatMap(([slot, revision]) => {
@@ -128,7 +126,8 @@ async function checkLog(folder: string): Promise<Checked> {
     if (events === 0 && isShortened) continue;
     checked.events += events;
     checked.slots++;
-    const name = problems.length === 0 ? lockOf(log.eventsOfSlot(slot)) : undefined;
+    const held = [...holders.values()].find(({ namespace }) => namespace === undefined);
+    const name = problems.length === 0 ? (held?.lock ?? lockOf(log.eventsOfSlot(slot))) : undefined;
     if (name !== undefined) checked.names.set(slot, name);
     checked.problems.push(...problems.map((problem) => `slot ${slot}: ${problem}`));
     for (const holder of holders.values())
@@ -138,15 +137,14 @@ async function checkLog(folder: string): Promise<Checked> {
   return checked;
 }
 
-/** Reads the service's claims, as a map from name and fencing token to name. */
-async function readHeld(flags: ServiceFlags): Promise<Map<string, string>> {
-  const held = new Map<string, string>();
+async function readHeld(flags: ServiceFlags): Promise<Held> {
+  const held: Held = new Map();
   const client = openClient(flags);
   let cursor: string | undefined;
   do {
     const page = await withinRateLimit(client.list.bind(client, { limit: PAGE, cursor }));
-    for (const { name, holders } of page.locks)
-      for (const { fencingToken } of holders) held.set(`${name} ${fencingToken}`, name);
+    for (const { name, holders, revision } of page.locks)
+      for (const { fencingToken } of holders) held.set(`${name} ${fencingToken}`, { name, revision });
     cursor = page.nextCursor;
   } while (cursor !== undefined);
   return held;
