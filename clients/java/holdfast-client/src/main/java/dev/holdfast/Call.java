@@ -101,14 +101,14 @@ final class Call {
   }
 
   boolean isRenewal() {
-    return op.equals("renew") || op.equals("session.keepalive");
+    return op.equals("renew") || op.equals("adopt") || op.equals("session.keepalive");
   }
 
   boolean needsShortPauses() {
     return isUrgent || waitUntil > 0;
   }
 
-  Map<String, Object> toRequest(long waitMs, boolean knowsSentOnce) {
+  Map<String, Object> toRequest(long waitMs) {
     Map<String, Object> request = new LinkedHashMap<>();
     request.put("id", id);
     request.put("op", op);
@@ -125,7 +125,7 @@ final class Call {
     if (waitMs > 0) {
       request.put("waitMs", waitMs);
     }
-    if (wasAcquireSentOnce && knowsSentOnce) {
+    if (wasAcquireSentOnce) {
       request.put("sentOnce", true);
     }
     return request;

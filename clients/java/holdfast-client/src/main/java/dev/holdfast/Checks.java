@@ -67,6 +67,14 @@ final class Checks {
     return name;
   }
 
+  static String firing(String key) {
+    string("The key of a firing", key, Limits.NAME_BYTES_MAX);
+    if (key.isEmpty() || key.chars().anyMatch(Character::isISOControl)) {
+      throw badRequest("The key of a firing must not be empty or have control characters");
+    }
+    return key;
+  }
+
   static String clusterId(String id) {
     if (!requireNonNull(id, "clusterId").matches("[0-9a-f]{16}")) {
       throw badRequest("clusterId must be 16 lower-case hexadecimal digits, not " + Json.write(id));

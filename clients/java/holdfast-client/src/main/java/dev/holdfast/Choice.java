@@ -27,19 +27,18 @@ record Choice(List<Link> links, Map<Endpoint, Long> leftAt) {
       dueAt = Math.min(dueAt, earliestOf(welcome()) + Limits.NEARNESS_MS);
     }
     long votes = votesFor(commonestCluster());
-    return votes > 0 && 2 * votes <= voters ? Math.max(dueAt, firstAt + Limits.VOTE_MS) : dueAt;
+    return 2 * votes <= voters ? Math.max(dueAt, firstAt + Limits.VOTE_MS) : dueAt;
   }
 
-  /** A tie goes to a cluster on etcd, and then to the earliest URL, so that clients agree. */
-  String commonestCluster() {
-    var commonest = new ClusterReport("", "");
+  /** A tie goes to the earliest URL, so that clients agree. */
+  ClusterReport commonestCluster() {
+    ClusterReport commonest = links.get(0).cluster;
     for (Link link : links) {
-      long lead = votesFor(link.cluster.id()) - votesFor(commonest.id());
-      if (lead > 0 || (lead == 0 && link.cluster.rank() > commonest.rank())) {
+      if (votesFor(link.cluster) > votesFor(commonest)) {
         commonest = link.cluster;
       }
     }
-    return commonest.id();
+    return commonest;
   }
 
   /** Draws one of the nearest servers, unless {@code preferred}, which may be null, is one. */
@@ -73,10 +72,8 @@ record Choice(List<Link> links, Map<Endpoint, Long> leftAt) {
     return links.stream().filter(link -> !leftAt.containsKey(link.endpoint)).toList();
   }
 
-  private long votesFor(String cluster) {
-    return links.stream()
-        .filter(link -> !cluster.isEmpty() && link.cluster.id().equals(cluster))
-        .count();
+  private long votesFor(ClusterReport cluster) {
+    return links.stream().filter(link -> link.cluster.id().equals(cluster.id())).count();
   }
 
   private static long earliestOf(List<Link> links) {

@@ -14,7 +14,7 @@ import java.util.function.BiConsumer;
  * <pre>
  * held ─► released or detached
  *   ├─ deadline, "lost" event, 410 ─► lost
- *   └─ the client closes ─► lost, but still renewed while its holder stops
+ *   └─ the client closes ─► lost, but still renewed for as long as it is in use
  * </pre>
  *
  * Any thread may call {@link #msLeft}, {@link #error}, {@link #loss}, {@link #drop} and {@link
@@ -38,6 +38,12 @@ final class Claim {
 
   /** Whether the holder has ever asked if it still holds the claim. */
   volatile boolean isObserved;
+
+  /** Whether a firing or a re-entrant lock holds the claim, and is sure to release it. */
+  volatile boolean isInBlock;
+
+  /** Whether the holder has been told that the claim has ended. */
+  volatile boolean wasEndReported;
 
   private volatile boolean isDropped;
   private final Connection connection;
@@ -63,12 +69,12 @@ final class Claim {
   private long ttlMs;
   private boolean needsRelease = true;
 
-  Claim(Keeper keeper, Grant grant, long pendingTtlMs, Moment renewUntil, Thread acquirer) {
+  Claim(Keeper keeper, Grant grant, Moment renewUntil, Thread acquirer) {
     this.keeper = keeper;
     this.connection = keeper.connection;
     this.grant = grant;
     this.session = grant.session;
-    this.renewals = new Renewals(keeper, this, pendingTtlMs, renewUntil);
+    this.renewals = new Renewals(keeper, this, renewUntil);
     this.expiry = keeper.expiries.entry(() -> lose("expired"));
     this.acquirer = acquirer;
     this.locks = grant.name.isEmpty() ? new SessionLocks(connection) : null;
@@ -109,9 +115,11 @@ final class Claim {
 
   /** Returns why the claim is not held, or null. */
   LockLostException error() {
-    return msLeft() > 0
-        ? null
-        : new LockLostException(grant.name, end.get().reason(), end.get().cause());
+    if (msLeft() > 0) {
+      return null;
+    }
+    wasEndReported = true;
+    return new LockLostException(grant.name, end.get().reason(), end.get().cause());
   }
 
   /** Like {@link #error}, but null if the holder ended the claim itself. */
@@ -135,7 +143,10 @@ final class Claim {
 
   /** A try block can't be detected, so another thread is taken to be in one while it lives. */
   boolean isInUse(Thread closer) {
-    return isObserved || (!acquirer.equals(closer) && acquirer.isAlive());
+    return isInBlock
+        || isObserved
+        || (!acquirer.equals(closer) && acquirer.isAlive())
+        || (session != null && session.isInUse(closer));
   }
 
   /** Each signal wakes a thread, which for a large session would hold up the loop for seconds. */
@@ -160,12 +171,6 @@ final class Claim {
   void lose(String reason) {
     signalLoss(reason);
     stopRenewing();
-  }
-
-  /** Another object has adopted the token, and the holder of this one must not release it. */
-  void supersede() {
-    needsRelease = false;
-    lose("not_held");
   }
 
   /** Returns whether the claim was lost only to a close, which has not released it yet. */
@@ -222,6 +227,25 @@ final class Claim {
         });
   }
 
+  /**
+   * Releases a firing's lock as succeeded. The claim stays with the keeper until the response, so
+   * that a close waits for it.
+   */
+  void recordSuccess(long timeoutMs, Outcome<Void> outcome) {
+    if (!(msLeft() > 0 && endWith(RELEASED)) && !isInGrace()) {
+      outcome.settle(null, error());
+      return;
+    }
+    skipRelease();
+    grant.recordSuccess(
+        timeoutMs,
+        error -> {
+          end.set(RELEASED);
+          stopRenewing();
+          outcome.settle(null, error);
+        });
+  }
+
   /** Releases in the background. The service may keep a claim for longer than it was trusted. */
   void discard() {
     if (needsRelease) {
@@ -231,9 +255,13 @@ final class Claim {
     stopRenewing();
   }
 
-  /** Leaves a session's lock to the session's end, unless that would start a lock delay. */
+  /**
+   * Ends a claim that is not in use. A session waits for those of its locks that are. Otherwise its
+   * end releases its locks, unless that would start a lock delay.
+   */
   void discardAtClose() {
-    if (session == null || grant.hasLockDelay) {
+    boolean endsWithSession = session != null && !grant.hasLockDelay && !session.locks.isAwaited();
+    if (!endsWithSession && (locks == null || !locks.isAwaited())) {
       discard();
     }
   }
@@ -332,7 +360,7 @@ final class Claim {
     expireAt(deadline);
     renewals.scheduleAfter(response);
     if (locks != null) {
-      locks.renewed(sentAt);
+      locks.renewed(sentAt, response);
     }
   }
 

@@ -1,32 +1,41 @@
 package dev.holdfast;
 
 import static dev.holdfast.internal.EventLoop.now;
+import static java.util.stream.Collectors.joining;
 
 import dev.holdfast.internal.Endpoint;
 import dev.holdfast.internal.Limits;
 import dev.holdfast.internal.Log;
 import java.lang.System.Logger.Level;
 import java.util.HashMap;
+import java.util.List;
 import java.util.Map;
 
 /**
- * Keeps a client with one cluster, because another would grant the same locks again.
+ * Keeps a client with one cluster, and with its newest restore, because any other would grant the
+ * same locks again.
  *
  * <pre>
  * unknown ─ first link ─► known ─ searches find only another for a long time ─► that one is known
  * pinned: known from the start, and for good
  * </pre>
  *
- * An older server reports no cluster. It is accepted, so that rolling upgrades work. The methods
- * run on the event loop.
+ * A server that has lost its settings forms an embedded cluster of its own. So the client joins an
+ * embedded cluster only if all its addresses lead there, and never after a cluster on etcd. The
+ * methods run on the event loop.
  */
 final class Cluster {
   /** Empty while it is unknown. Any thread may read it. */
   volatile String id;
 
+  /** The highest restore that an address has reported for the cluster. Any thread may read it. */
+  volatile long restore;
+
   private final boolean isPinned;
+  private final List<Endpoint> endpoints;
+  private final Map<Endpoint, ClusterReport> latestReports = new HashMap<>();
   private final Map<Endpoint, String> lastWarnings = new HashMap<>();
-  private int rank;
+  private boolean isOnEtcd;
 
   /** The cluster to start over with, or null if the current round of a search has found none. */
   private ClusterReport successor;
@@ -37,29 +46,71 @@ final class Cluster {
   /** {@link Call#NEVER} while that time does not run. */
   private long missedAt = Call.NEVER;
 
-  Cluster(String pinnedId) {
+  Cluster(String pinnedId, List<Endpoint> endpoints) {
     id = pinnedId;
     isPinned = !pinnedId.isEmpty();
+    this.endpoints = endpoints;
   }
 
-  /** Warns and returns an error if the server has reported another cluster, or else null. */
-  HoldfastException mismatch(Endpoint endpoint, ClusterReport report) {
-    String reported = report.id();
-    if (reported.equals(id) && !report.storage().isEmpty()) {
-      rank = report.rank();
+  /** Records a server's report. Returns why the client must not use that server, or null. */
+  HoldfastException check(Endpoint endpoint, ClusterReport report) {
+    latestReports.put(endpoint, report);
+    if (id.isEmpty()) {
+      if (!isEligible(report)) {
+        return doubtAbout(report, null);
+      } else if (!report.isEmbedded()) {
+        // The dialer holds a vote among the servers on etcd.
+        return null;
+      }
+      join(report);
     }
-    if (reported.isEmpty() && isPinned) {
-      warnOnce(endpoint, " does not report its cluster, so the cluster id can't be checked");
-    }
-    if (reported.isEmpty() || id.isEmpty() || reported.equals(id)) {
-      return null;
-    }
-    if (!isPinned && report.rank() >= rank) {
+    if (report.id().equals(id)) {
+      isOnEtcd = !report.isEmbedded();
+      restore = Math.max(restore, report.restore());
+    } else if (!isPinned && isEligible(report)) {
       successor = report;
     }
-    String problem = " leads to cluster " + reported + ", not to cluster " + id;
-    warnOnce(endpoint, problem + ". The client skips this address.");
+    return mismatch(endpoint, report);
+  }
+
+  /** Warns and returns an error if the report is not that of the known cluster, or else null. */
+  HoldfastException mismatch(Endpoint endpoint, ClusterReport report) {
+    String problem;
+    if (!report.id().equals(id)) {
+      problem = " leads to cluster " + report.id() + ", not to cluster " + id;
+    } else if (report.restore() < restore) {
+      problem = " leads to an older copy of cluster " + id + ", which a restore has replaced";
+    } else {
+      return null;
+    }
+    if (!problem.equals(lastWarnings.put(endpoint, problem))) {
+      Log.write(Level.WARNING, endpoint + problem + ". The client skips this address.");
+    }
     return new UnavailableException(endpoint + problem, null);
+  }
+
+  void join(ClusterReport chosen) {
+    isOnEtcd = !chosen.isEmbedded();
+    restore =
+        latestReports.values().stream()
+            .filter(report -> report.id().equals(chosen.id()))
+            .mapToLong(ClusterReport::restore)
+            .reduce(chosen.restore(), Math::max);
+    id = chosen.id();
+  }
+
+  /** Warns of the addresses that responded before the cluster was known, and lead elsewhere. */
+  void warnOfOthers() {
+    latestReports.forEach(this::mismatch);
+  }
+
+  /** Returns what keeps the client from connecting, given that one attempt has failed like this. */
+  HoldfastException explain(HoldfastException failure) {
+    return latestReports.values().stream()
+        .filter(report -> id.isEmpty() && !isEligible(report))
+        .findAny()
+        .map(report -> doubtAbout(report, failure))
+        .orElse(failure);
   }
 
   /** Records a response from a server that belongs to the cluster, or may belong to it. */
@@ -82,7 +133,7 @@ final class Cluster {
   boolean missed(Runnable giveUpLocks) {
     ClusterReport next = successor;
     pause();
-    if (next == null) {
+    if (next == null || !isEligible(next)) {
       return false;
     }
     missedAt = now();
@@ -98,15 +149,32 @@ final class Cluster {
             + " s. The client gives up its locks and starts over.");
     // In this order, no lock outlives its cluster even if the task fails halfway.
     giveUpLocks.run();
-    id = next.id();
-    rank = next.rank();
+    join(next);
     found();
     return true;
   }
 
-  private void warnOnce(Endpoint endpoint, String problem) {
-    if (!problem.equals(lastWarnings.put(endpoint, problem))) {
-      Log.write(Level.WARNING, endpoint + problem);
-    }
+  private boolean isEligible(ClusterReport report) {
+    return !report.isEmbedded()
+        || (!isOnEtcd && endpoints.stream().allMatch(one -> idAt(one).equals(report.id())));
+  }
+
+  /** Empty if the address has not responded. */
+  private String idAt(Endpoint endpoint) {
+    ClusterReport report = latestReports.get(endpoint);
+    return report == null ? "" : report.id();
+  }
+
+  private HoldfastException doubtAbout(ClusterReport embedded, HoldfastException cause) {
+    String others =
+        endpoints.stream()
+            .filter(one -> !idAt(one).equals(embedded.id()))
+            .map(one -> one + (idAt(one).isEmpty() ? ": no response" : ": cluster " + idAt(one)))
+            .collect(joining(", "));
+    return new UnavailableException(
+        "Not all addresses lead to the embedded cluster %s (%s), so it may be a stray server. "
+                .formatted(embedded.id(), others)
+            + "Correct the addresses, or set clusterId",
+        cause);
   }
 }

@@ -1,16 +1,19 @@
 package dev.holdfast;
 
-/** What a server says about its cluster. An older server leaves one field or both empty. */
-record ClusterReport(String id, String storage) {
-  /**
-   * A client never starts over with a cluster of a lower rank: a server with embedded shards at the
-   * address of a cluster on etcd has only lost its settings. An older server could be either.
-   */
-  int rank() {
-    return switch (storage) {
-      case "embedded" -> -1;
-      case "etcd" -> 1;
-      default -> 0;
-    };
+import dev.holdfast.internal.HttpResponse;
+
+/** What a server says about its cluster. {@code restore} is 0 at first, and rises with each one. */
+record ClusterReport(String id, boolean isEmbedded, long restore) {
+  static ClusterReport of(Message pong) {
+    return new ClusterReport(
+        pong.string("cluster"), pong.string("storage").equals("embedded"), pong.number("restore"));
+  }
+
+  static ClusterReport of(HttpResponse response) {
+    String restore = response.header("holdfast-restore");
+    return new ClusterReport(
+        response.header("holdfast-cluster"),
+        response.header("holdfast-storage").equals("embedded"),
+        restore.matches("[0-9]{1,16}") ? Long.parseLong(restore) : 0);
   }
 }

@@ -2,6 +2,7 @@ package dev.holdfast;
 
 import static dev.holdfast.internal.EventLoop.now;
 
+import dev.holdfast.internal.Endpoint;
 import dev.holdfast.internal.EventLoop;
 import dev.holdfast.internal.Json;
 import dev.holdfast.internal.Limits;
@@ -209,7 +210,7 @@ final class Connection implements Dialer.Listener {
     if (waitMs > settings.continueAfterMs()) {
       open.resendAt(call, now() + settings.continueAfterMs());
     }
-    link.send(call.toRequest(waitMs, link.knowsSentOnce));
+    link.send(call.toRequest(waitMs));
   }
 
   void fail(Call call, HoldfastException error) {
@@ -339,6 +340,21 @@ final class Connection implements Dialer.Listener {
     found.start(messages -> received(found, messages), error -> disconnected(found, error));
     open.all().forEach(this::resend);
     listener.linked();
+  }
+
+  /** Takes the report in an HTTP response. */
+  void reported(Endpoint endpoint, ClusterReport report) {
+    var unused = dialer.cluster.check(endpoint, report);
+    checkCluster();
+  }
+
+  @Override
+  public void checkCluster() {
+    HoldfastException mismatch =
+        link == null ? null : dialer.cluster.mismatch(link.endpoint, link.cluster);
+    if (mismatch != null) {
+      disconnected(link, mismatch);
+    }
   }
 
   @Override

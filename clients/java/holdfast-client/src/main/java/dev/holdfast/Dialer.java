@@ -26,6 +26,9 @@ final class Dialer {
     /** {@code isPreferred} says that the link leads to {@link #preferred}. */
     void linked(Link link, boolean isPreferred);
 
+    /** A server has reported its cluster, which may show that the link in use is outdated. */
+    void checkCluster();
+
     /** The search goes on. */
     void attemptFailed(HoldfastException error);
 
@@ -76,7 +79,7 @@ final class Dialer {
     this.loop = loop;
     this.settings = settings;
     this.listener = listener;
-    cluster = new Cluster(settings.clusterId());
+    cluster = new Cluster(settings.clusterId(), settings.endpoints());
   }
 
   /** Returns a random pause, so that clients that lost their server together return apart. */
@@ -167,6 +170,7 @@ final class Dialer {
     attempts.remove(attempt);
     if (attempt.link != null) {
       attempt.error = admit(attempt.link);
+      loop.post(listener::checkCluster);
     } else if (attempt.error.isRetryable() && !(attempt.error instanceof UnavailableException)) {
       // A process that is starting, stopping or overloaded may belong to the client's cluster.
       hasFoundBusyServer = true;
@@ -177,7 +181,7 @@ final class Dialer {
       return;
     }
     if (isMoveTarget == null) {
-      listener.attemptFailed(attempt.error);
+      listener.attemptFailed(cluster.explain(attempt.error));
     }
     if (!round.isEmpty() && round.stream().allMatch(one -> one.error != null)) {
       loop.cancel(timer);
@@ -187,7 +191,7 @@ final class Dialer {
 
   /** Keeps the link for the choice, or returns why not. */
   private HoldfastException admit(Link link) {
-    HoldfastException mismatch = cluster.mismatch(link.endpoint, link.cluster);
+    HoldfastException mismatch = cluster.check(link.endpoint, link.cluster);
     if (mismatch != null) {
       turns.merge(link.endpoint, 1, Integer::sum);
       opened.remove(link.endpoint, link);
@@ -216,8 +220,20 @@ final class Dialer {
 
   private void choose() {
     if (cluster.id.isEmpty()) {
-      cluster.id = choice().commonestCluster();
-      choice().links().forEach(this::admit);
+      cluster.join(choice().commonestCluster());
+    }
+    if (!wasAccepted) {
+      cluster.warnOfOthers();
+    }
+    // A later response may have shown a newer restore than that of an earlier link.
+    choice().links().forEach(this::admit);
+    if (opened.isEmpty()) {
+      boolean wasMove = isMoveTarget != null;
+      stop();
+      if (!wasMove) {
+        start();
+      }
+      return;
     }
     cluster.found();
     Link chosen = isMoveTarget == null ? choice().pick(preferred) : choice().lightest(isMoveTarget);
@@ -243,7 +259,7 @@ final class Dialer {
       return;
     }
     if (round.stream().allMatch(one -> one.error == null)) {
-      listener.attemptFailed(UnavailableException.silent(settings.endpoints()));
+      listener.attemptFailed(cluster.explain(UnavailableException.silent(settings.endpoints())));
     }
     Endpoint firstUrl = settings.endpoints().get(0);
     HoldfastException first =

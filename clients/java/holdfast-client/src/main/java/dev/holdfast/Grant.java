@@ -6,6 +6,7 @@ import dev.holdfast.internal.Log;
 import java.lang.System.Logger.Level;
 import java.util.Map;
 import java.util.function.BiConsumer;
+import java.util.function.Consumer;
 
 /** Identifies a claim or, with an empty name, a session, and ends it. It runs on the event loop. */
 final class Grant {
@@ -19,6 +20,9 @@ final class Grant {
   final boolean hasLockDelay;
   private final boolean wasSentOnce;
 
+  /** What each release reports for a firing, or null. Any thread may set it. */
+  volatile String outcome;
+
   Grant(Connection connection, Call call, Claim session, boolean wasSentOnce) {
     this.connection = connection;
     this.name = call.name;
@@ -26,6 +30,11 @@ final class Grant {
     this.session = session;
     this.hasLockDelay = call.fields.get("lockDelayMs") instanceof Long ms && ms > 0;
     this.wasSentOnce = wasSentOnce;
+  }
+
+  /** For an adopted lock. */
+  Grant(Connection connection, String name, String token) {
+    this(connection, new Call("adopt", name, token, 0), null, false);
   }
 
   Call renewal(long timeoutMs) {
@@ -42,8 +51,7 @@ final class Grant {
         (response, error) -> {
           if (error != null
               && !response.isGone()
-              && !connection.isClosed()
-              && (error.isRetryable() || isKeptBySession())) {
+              && ((error.isRetryable() && !connection.isClosed()) || isKeptBySession())) {
             abandon(Limits.RELEASE_RETRY_MS);
           }
           // After a retry, an earlier copy may have been what ended the claim.
@@ -59,6 +67,26 @@ final class Grant {
     Call call = renewal(connection.settings.timeoutMs());
     call.fields = Map.of("ttlMs", keepMs);
     call.handler = (response, error) -> done.accept(response.isGone(), error);
+    connection.submit(call);
+  }
+
+  /**
+   * Tells {@code done} the error, or null. After an error the release goes on in the background.
+   */
+  void recordSuccess(long timeoutMs, Consumer<HoldfastException> done) {
+    outcome = "succeeded";
+    Call call = releaseCall(timeoutMs);
+    call.handler =
+        (response, error) -> {
+          if (error != null && error.code().equals("closed")) {
+            // A close fails all open calls when it disconnects, but the caller is still waiting.
+            connection.submit(call);
+            return;
+          } else if (error != null && !response.isGone()) {
+            abandon(Limits.RELEASE_RETRY_MS);
+          }
+          done.accept(error == null ? null : HoldfastException.notRecorded(name, error));
+        };
     connection.submit(call);
   }
 
@@ -88,12 +116,15 @@ final class Grant {
 
   /** Such a claim never expires, so its release must not be given up. */
   private boolean isKeptBySession() {
-    return session != null && session.msLeft() > 0;
+    return session != null && session.keeper.isRenewing(session);
   }
 
   Call releaseCall(long timeoutMs) {
     Call call = callOf(name.isEmpty() ? "session.end" : "release", timeoutMs);
     call.wasAcquireSentOnce = wasSentOnce;
+    if (outcome != null) {
+      call.fields = Map.of("outcome", outcome);
+    }
     return call;
   }
 

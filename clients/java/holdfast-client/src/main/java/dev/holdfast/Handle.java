@@ -20,7 +20,7 @@ public final class Handle {
   final long ttlMs;
 
   /** The shortest TTL that a late renewal may still set, or {@link Limits#FOREVER_MS}. */
-  final long pendingTtlMs;
+  private final long pendingTtlMs;
 
   Handle(String name, String lockToken, long fencingToken, long ttlMs, long pendingTtlMs) {
     this.name = name;

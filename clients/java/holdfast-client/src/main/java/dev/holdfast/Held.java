@@ -47,6 +47,16 @@ public abstract class Held implements AutoCloseable {
     observers.ended.signal();
   }
 
+  /** Runs the callbacks of {@link #ended} on this thread, as a release does first. */
+  void completeEnded() {
+    observers.ended.complete(null);
+  }
+
+  /** Returns whether the holder may have noticed the end. Nothing shows who reads a future. */
+  boolean mayKnowOfItsEnd() {
+    return claims.all.get(0).wasEndReported || observers.ended.isWanted;
+  }
+
   /**
    * Interrupts the current thread at a loss, or at once if it is lost already, but only until the
    * returned scope is closed.
@@ -65,7 +75,11 @@ public abstract class Held implements AutoCloseable {
   /** Returns for how long it can be trusted without another renewal, or zero. */
   public Duration remaining() {
     claims.observe();
-    return Duration.ofMillis(claims.msLeft());
+    long leftMs = claims.msLeft();
+    if (leftMs == 0) {
+      claims.all.get(0).wasEndReported = true;
+    }
+    return Duration.ofMillis(leftMs);
   }
 
   /** Returns whether it can be trusted now. This reads the clock, and sends no request. */
@@ -102,7 +116,7 @@ public abstract class Held implements AutoCloseable {
 
   private void end(long keepMs) {
     try {
-      observers.ended.complete(null);
+      completeEnded();
       awaitAll(beginRelease(claims.all, keepMs));
     } catch (OutOfMemoryError e) {
       drop(claims.all);

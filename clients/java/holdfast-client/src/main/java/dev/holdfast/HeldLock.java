@@ -7,7 +7,7 @@ import java.util.Map;
 
 /** One claim on one lock. */
 public final class HeldLock extends Held {
-  private final Claim claim;
+  final Claim claim;
 
   /** Whether a downgrade was sent, so that the lock may be shared by now. */
   volatile boolean mayBeDowngraded;
@@ -72,8 +72,8 @@ public final class HeldLock extends Held {
   /**
    * Like {@link #release}, but leaves the lock held for 1 s to 24 h from now, so that nobody
    * repeats the work. The JVM may exit meanwhile, and closing this object does nothing. Zero
-   * releases the lock. A lock in a session can't be kept. It also works during the grace period of
-   * {@link Holdfast#close}, although the lock has signalled its loss.
+   * releases the lock. A lock in a session can't be kept. It also works after {@link
+   * Holdfast#close}, although the lock has signalled its loss.
    *
    * @throws UnavailableException if no response came; the lock may then end with its old TTL
    */

@@ -75,9 +75,10 @@ public final class Holdfast implements AutoCloseable {
   }
 
   /**
-   * Takes over a lock that a client has detached.
+   * Takes over a lock that a client has detached. This uses up the handle, so only one adopter gets
+   * the lock. After a timeout or an interrupt, the lock is either released or can still be adopted.
    *
-   * @throws LockLostException if the lock has ended; after other exceptions the handle stays valid
+   * @throws LockLostException if the lock has ended, or another adopter came first
    */
   public HeldLock adopt(Handle handle) {
     return new Adopting(keeper, handle, Limits.FOREVER_MS).await();
@@ -155,8 +156,9 @@ public final class Holdfast implements AutoCloseable {
 
   /**
    * Like {@link #close(Duration)} with two seconds, but waits only for locks that seem to be in
-   * use: the holder has checked for a loss, or the lock was acquired by another thread that is
-   * alive. The leases of {@link Lease#expectRelease} get five seconds.
+   * use: a firing or a re-entrant lock holds it, the holder has checked for a loss, or the lock was
+   * acquired by another thread that is alive. The leases of {@link Lease#expectRelease} get five
+   * seconds.
    */
   @Override
   public void close() {
@@ -170,14 +172,16 @@ public final class Holdfast implements AutoCloseable {
 
   /**
    * Fails open calls, signals the loss of all locks and sessions, and gives their holders up to
-   * {@code grace} to release them. Then it releases the rest and disconnects. It waits up to the
-   * client's timeout for releases of leases that the service has not confirmed yet.
+   * {@code grace} to release them. Then it releases those that are not {@linkplain #close() in
+   * use}. The others are renewed until their holders release them, which does not keep the JVM
+   * alive. It waits up to the client's timeout for releases of leases that the service has not
+   * confirmed yet.
    */
   public void close(Duration grace) {
     keeper.close(true, graceMsOf(grace), graceMsOf(grace), claim -> true);
   }
 
-  /** Like {@link #close(Duration)}, but leaves the rest to expire. Holders can still release. */
+  /** Like {@link #close(Duration)}, but leaves all locks to expire. Holders can still release. */
   public void closeLeavingLocks(Duration grace) {
     keeper.close(false, graceMsOf(grace), graceMsOf(grace), claim -> true);
   }
@@ -273,8 +277,9 @@ public final class Holdfast implements AutoCloseable {
     }
 
     /**
-     * Pins the id of the cluster, so the client never uses another. Without it, the client keeps to
-     * the first cluster that it finds, until its URLs have led only to others for 30 seconds.
+     * Pins the id of the cluster, so the client never uses another. Without it, the client takes an
+     * embedded server only if all its URLs lead there. It keeps to the first cluster that it finds,
+     * until its URLs have led only to others for 30 seconds.
      */
     public Builder clusterId(String id) {
       clusterId = Checks.clusterId(id);

@@ -31,7 +31,7 @@ public class HoldfastException extends RuntimeException implements Cloneable {
 
   /**
    * Returns the service's code, such as "forbidden", or the client's: "lock_lost", "unavailable",
-   * "closed", or "cancelled" after an interrupt.
+   * "closed", "server_too_old", or "cancelled" after an interrupt.
    */
   public String code() {
     return code;
@@ -87,6 +87,18 @@ public class HoldfastException extends RuntimeException implements Cloneable {
       }
       throw e;
     }
+  }
+
+  static HoldfastException serverTooOld(String what) {
+    String message = "The server is too old for " + what + ": upgrade it to 0.12.0 or later";
+    return new HoldfastException("server_too_old", message, false, null);
+  }
+
+  static HoldfastException notRecorded(String name, HoldfastException cause) {
+    String message =
+        "The work of %s has succeeded, but may run again, because that was not recorded: %s";
+    return new HoldfastException(
+        "not_recorded", message.formatted(Json.write(name), cause.getMessage()), false, cause);
   }
 
   static HoldfastException sessionEnded() {

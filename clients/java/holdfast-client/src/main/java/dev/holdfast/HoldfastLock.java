@@ -163,6 +163,7 @@ public final class HoldfastLock implements Lock {
     try {
       HeldLock lock =
           HoldfastException.interruptibly(request.waitUpTo(Duration.ofMillis(waitMs))::acquire);
+      lock.claim.isInBlock = true;
       HOLDS.get().put(key, new Hold(lock, request.options()));
       return true;
     } catch (HoldfastException e) {

@@ -166,12 +166,12 @@ final class HttpCall {
     if (step == Step.FORCE) {
       isUnaccountedFor = true;
     }
-    // A balancer may take this request to another cluster than the WebSocket, which rejects it.
-    String cluster = connection.cluster().id;
-    String[] headers =
-        cluster.isEmpty()
-            ? new String[] {"Connection: close"}
-            : new String[] {"Connection: close", "Holdfast-Cluster: " + cluster};
+    // A balancer may take this request to another cluster than the WebSocket, or to an older copy.
+    // Such a server rejects it.
+    Cluster cluster = connection.cluster();
+    String[] headers = {
+      "Connection: close", "Holdfast-Cluster: " + cluster.id, "Holdfast-Restore: " + cluster.restore
+    };
     String method = step == Step.FORCE ? "DELETE" : "GET";
     String target =
         switch (step) {
@@ -180,6 +180,10 @@ final class HttpCall {
           case LIST, FORCE -> path + query;
         };
     HttpResponse response = link.endpoint.request(socket, method, target, key, headers);
+    var report = ClusterReport.of(response);
+    if (!report.id().isEmpty()) {
+      connection.loop.post(() -> connection.reported(link.endpoint, report));
+    }
     if (response.status() == 200) {
       Message body = Message.of(Json.read(response.readBody()));
       if (step == Step.PROBE && !body.string("name").equals(forced)) {
@@ -206,10 +210,6 @@ final class HttpCall {
       return new Message(Map.of());
     }
     if (rejection.code().equals("wrong_cluster")) {
-      var reported =
-          new ClusterReport(
-              response.header("holdfast-cluster"), response.header("holdfast-storage"));
-      connection.loop.post(() -> connection.cluster().mismatch(link.endpoint, reported));
       throw new UnavailableException(link.endpoint + ": " + rejection.getMessage(), rejection);
     }
     throw rejection;

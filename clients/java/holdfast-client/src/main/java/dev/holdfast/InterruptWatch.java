@@ -13,17 +13,22 @@ import java.util.Set;
  * <p>The interrupt status can't tell: blocking methods clear it, and a loss sets it too. But
  * between {@link #begin} and {@link #end}, each interrupt calls a selector's {@link #wakeup} on the
  * interrupting thread. A thread has one such listener, so an operation on a NIO channel or another
- * selector ends the watch early.
+ * selector ends the watch early. Watches can be nested.
  */
 final class InterruptWatch extends AbstractSelector {
+  private static final ThreadLocal<InterruptWatch> INNERMOST = new ThreadLocal<>();
+
+  private final InterruptWatch outer = INNERMOST.get();
   private final Thread thread = Thread.currentThread();
   private volatile boolean wasInterrupted = thread.isInterrupted();
+  private volatile boolean wasSignalled;
   private final Runnable onInterrupt;
 
   /** {@code onInterrupt} runs on the interrupting thread, and must not block. */
   InterruptWatch(Runnable onInterrupt) {
     super(null);
     this.onInterrupt = onInterrupt;
+    INNERMOST.set(this);
     begin();
   }
 
@@ -31,21 +36,31 @@ final class InterruptWatch extends AbstractSelector {
     return wasInterrupted;
   }
 
-  /**
-   * Ignores a thread that restores its own status, and the client's threads, which signal losses.
-   */
+  /** Returns whether one of the client's threads has interrupted it, to signal a loss. */
+  boolean wasSignalled() {
+    return wasSignalled;
+  }
+
+  /** Ignores a thread that restores its own status. */
   @Override
   public Selector wakeup() {
-    if (!thread.equals(Thread.currentThread()) && !Daemons.isCurrentThread()) {
+    if (Daemons.isCurrentThread()) {
+      wasSignalled = true;
+    } else if (!thread.equals(Thread.currentThread())) {
       wasInterrupted = true;
       onInterrupt.run();
     }
-    return this;
+    return outer == null ? this : outer.wakeup();
   }
 
   /** Must be called by the watched thread. */
   void stop() {
-    end();
+    INNERMOST.set(outer);
+    if (outer == null) {
+      end();
+    } else {
+      outer.begin();
+    }
   }
 
   @Override

@@ -8,9 +8,11 @@ import java.util.ArrayDeque;
 import java.util.ArrayList;
 import java.util.Collections;
 import java.util.LinkedHashMap;
+import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Queue;
+import java.util.Set;
 import java.util.concurrent.ConcurrentLinkedQueue;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.BooleanSupplier;
@@ -37,9 +39,6 @@ final class Keeper implements Connection.Listener {
   /** The claims that are renewed, by token. */
   private final Map<String, Claim> claims = new LinkedHashMap<>();
 
-  /** By token: the shortest TTL that a late copy of an earlier renewal may still set. */
-  private final Map<String, Long> pendingTtls = new LinkedHashMap<>();
-
   private final List<Outcome<Void>> closers = new ArrayList<>();
   private boolean hasClosed;
 
@@ -64,8 +63,7 @@ final class Keeper implements Connection.Listener {
     Acquiring.Factory<Claim> keep =
         (grant, sentAt, response) -> {
           Moment renewUntil = sentAt.plus(response.number("waitedMs") + params.maxHoldMs());
-          return new Claim(this, grant, Limits.FOREVER_MS, renewUntil, caller)
-              .begin(sentAt, response);
+          return new Claim(this, grant, renewUntil, caller).begin(sentAt, response);
         };
     return new Acquiring<>(
         this, name, params.fields(), params.waitMs(), params.session(), keep, Claim::discard);
@@ -87,26 +85,22 @@ final class Keeper implements Connection.Listener {
   }
 
   void remove(Claim claim) {
-    claims.remove(claim.grant.token, claim);
-  }
-
-  void supersede(String token) {
-    Claim earlier = claims.get(token);
-    if (earlier != null) {
-      recordPendingTtl(token, earlier.renewals.pendingTtlMs);
-      earlier.supersede();
+    if (claims.remove(claim.grant.token, claim) && hasClosed && claims.isEmpty()) {
+      // This was the last claim that outlasted the close.
+      connection.loop.post(this::awaitResponses);
     }
   }
 
-  void recordPendingTtl(String token, long ttlMs) {
-    pendingTtls.merge(token, ttlMs, Math::min);
-    if (pendingTtls.size() > Limits.FAILED_ADOPTIONS_MAX) {
-      pendingTtls.remove(pendingTtls.keySet().iterator().next());
-    }
+  boolean isRenewing(Claim claim) {
+    return claims.containsKey(claim.grant.token);
   }
 
-  long pendingTtlOf(String token) {
-    return pendingTtls.getOrDefault(token, Limits.FOREVER_MS);
+  /** Signals the loss of this client's claim with the token, if there is one. */
+  void lose(String token) {
+    Claim claim = claims.get(token);
+    if (claim != null) {
+      claim.lose("not_held");
+    }
   }
 
   @Override
@@ -191,7 +185,12 @@ final class Keeper implements Connection.Listener {
           }
           closers.add(closed);
           if (closingStep == null) {
-            endClaims(release, graceMs, isAwaited, () -> awaitLeases(closer, leasesUntil));
+            Runnable next =
+                () -> {
+                  endClaims(release, closer);
+                  awaitLeases(closer, leasesUntil);
+                };
+            awaitHolders(graceMs, isAwaited, next);
           }
         };
     connection.loop.post(begin, begin);
@@ -204,20 +203,37 @@ final class Keeper implements Connection.Listener {
     Log.flush(connection.loop);
   }
 
-  private void endClaims(boolean release, long graceMs, Predicate<Claim> isAwaited, Runnable next) {
-    // The newest come first, so a session ends after its locks.
-    List<Claim> all = new ArrayList<>(claims.values());
-    Collections.reverse(all);
+  private void awaitHolders(long graceMs, Predicate<Claim> isAwaited, Runnable next) {
+    List<Claim> all = List.copyOf(claims.values());
     Queue<Claim> awaited = new ArrayDeque<>(all.stream().filter(isAwaited).toList());
     Claim.signalLosses(all, "closed");
     connection.beginClosing();
-    poll(
-        () -> anyLeft(awaited, claim -> claims.containsKey(claim.grant.token)),
-        EventLoop.now() + graceMs,
-        () -> {
-          all.forEach(release ? Claim::discardAtClose : Claim::stopRenewing);
-          next.run();
-        });
+    poll(() -> anyLeft(awaited, this::isRenewing), EventLoop.now() + graceMs, next);
+  }
+
+  /** A claim that is in use stays, because releasing it would let a second holder start. */
+  private void endClaims(boolean release, Thread closer) {
+    // The newest come first, so a session ends after its locks.
+    List<Claim> all = new ArrayList<>(claims.values());
+    Collections.reverse(all);
+    if (!release) {
+      all.forEach(Claim::stopRenewing);
+      return;
+    }
+    Set<Claim> unused = new LinkedHashSet<>(all);
+    unused.removeIf(claim -> claim.isInUse(closer));
+    for (Claim claim : all) {
+      if (!unused.contains(claim) && unused.contains(claim.session)) {
+        claim.session.locks.afterLastLock = claim.session::discard;
+      }
+    }
+    unused.forEach(Claim::discardAtClose);
+    if (!claims.isEmpty()) {
+      Log.write(
+          Level.WARNING,
+          "The client closes, but renews locks or sessions that are in use until their release: "
+              + claims.size());
+    }
   }
 
   private void awaitLeases(Thread closer, long giveUpAt) {
@@ -242,8 +258,12 @@ final class Keeper implements Connection.Listener {
   }
 
   private void finishClosing() {
-    leases.warn("the client closes");
-    connection.close();
+    if (!hasClosed) {
+      leases.warn("the client closes");
+    }
+    if (claims.isEmpty()) {
+      connection.close();
+    }
     hasClosed = true;
     closingStep = null;
     closers.forEach(closed -> closed.settle(null, null));

@@ -27,8 +27,12 @@ final class Link {
   static final long UNUSED_ID = 1;
 
   static final Map<String, Object> PING = Map.of("id", UNUSED_ID, "op", "ping");
-  private static final List<String> WITH_SENT_ONCE =
-      List.of("holdfast.v1.3.json", "holdfast.v1.2.json", "holdfast.v1.1.json");
+  static final String PROTOCOL = "holdfast.v1.3.json";
+
+  /**
+   * Every server accepts the first protocol, so one that is too old is recognized by its choice.
+   */
+  private static final String OFFERED = PROTOCOL + ", holdfast.v1.json";
 
   final Endpoint endpoint;
   final InetAddress address;
@@ -42,12 +46,11 @@ final class Link {
   private final Outbox outbox = new Outbox();
   private List<Map<String, Object>> unsent = new ArrayList<>();
   private WebSocket socket;
-  boolean knowsSentOnce;
   long openedAt;
   ClusterReport cluster;
   String region;
 
-  /** The server's other sockets when the link opened. An older server counts as full. */
+  /** The server's other sockets when the link opened. */
   long load;
 
   Link(EventLoop loop, Endpoint endpoint, InetAddress address) {
@@ -59,13 +62,12 @@ final class Link {
   /** Blocks until the server has responded to a ping, or until {@link #close}. */
   void open(SSLContext tls, String key) throws IOException {
     Socket stream = endpoint.connect(tcp, address, tls);
-    HttpResponse response =
-        WebSocket.upgrade(
-            endpoint, stream, key, String.join(", ", WITH_SENT_ONCE) + ", holdfast.v1.json");
+    HttpResponse response = WebSocket.upgrade(endpoint, stream, key, OFFERED);
     if (response.status() != 101) {
       throw Message.rejectionOf(endpoint, response);
+    } else if (!response.header("sec-websocket-protocol").equals(PROTOCOL)) {
+      throw HoldfastException.serverTooOld("this client");
     }
-    knowsSentOnce = WITH_SENT_ONCE.contains(response.header("sec-websocket-protocol"));
     socket = new WebSocket(response.in(), stream.getOutputStream());
     socket.write(Json.write(List.of(PING)));
     Message greeting =
@@ -73,9 +75,12 @@ final class Link {
             .filter(message -> message.status() != 0)
             .findFirst()
             .orElseThrow(() -> new ProtocolException("it does not speak Holdfast's protocol"));
-    cluster = new ClusterReport(greeting.string("cluster"), greeting.string("storage"));
+    cluster = ClusterReport.of(greeting);
+    if (cluster.id().isEmpty()) {
+      throw HoldfastException.serverTooOld("this client");
+    }
     region = greeting.string("region");
-    load = greeting.has("load") ? greeting.number("load") : Long.MAX_VALUE;
+    load = greeting.number("load");
     openedAt = EventLoop.now();
   }
 

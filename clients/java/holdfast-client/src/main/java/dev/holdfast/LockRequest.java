@@ -29,7 +29,7 @@ public final class LockRequest<T extends Held> {
       throw badRequest("asLock needs a single lock, not a group");
     }
 
-    default Firing firing(String key, Params params, long keepMs) {
+    default Firing firing(Params params) {
       throw badRequest("once needs a single lock, not a group");
     }
   }
@@ -46,8 +46,8 @@ public final class LockRequest<T extends Held> {
     }
 
     @Override
-    public Firing firing(String key, Params params, long keepMs) {
-      return new Firing(keeper, name, key, params, keepMs);
+    public Firing firing(Params params) {
+      return new Firing(keeper, name, params);
     }
   }
 
@@ -125,10 +125,7 @@ public final class LockRequest<T extends Held> {
   public LockRequest<T> semaphore(int limit, int permits) {
     Checks.range("limit", limit, 1, Limits.SEMAPHORE_LIMIT_MAX);
     Checks.range("permits", permits, 1, limit);
-    // Servers before 0.3.0 reject the field "permits".
-    return withMode("semaphore")
-        .with("limit", limit)
-        .with("permits", permits == 1 ? null : permits);
+    return withMode("semaphore").with("limit", limit).with("permits", permits);
   }
 
   /** Sets a label for people who look at the lock, of at most 256 bytes. */
@@ -205,27 +202,30 @@ public final class LockRequest<T extends Held> {
     return target.asLock(this);
   }
 
-  /** Like {@link #once(String, Duration, Job)}, and remembers a success for 24 hours. */
-  public <E extends Exception> boolean once(String key, Job<E> job) throws E {
-    return once(key, Duration.ofMillis(Limits.TTL_MAX_MS), job);
-  }
-
   /**
    * Runs {@code job} on this thread for the firing that {@code key} names, such as its scheduled
-   * time, unless a caller in any process has done so successfully.
+   * time, unless a caller in any process has done so successfully. The service remembers a success
+   * for 24 hours, and longer while it is among the job's last 100 firings.
    *
    * <p>The first caller runs the job under this lock. The others wait, by default without a limit,
-   * and return as soon as it has succeeded. If it throws, loses the lock or dies, the next caller
-   * runs it. Firings of one name don't overlap.
+   * and return as soon as it has succeeded. If it throws, is interrupted, loses the lock or dies,
+   * the next caller runs it. Firings of one name don't overlap.
    *
-   * @param keep how long a success is remembered: 1 s to 24 h
    * @return false if another caller has run the firing
    * @throws HoldfastException with the code "not_recorded" if the success can't be recorded. Such a
    *     firing can run again, like one whose process dies right after its job
    */
+  public <E extends Exception> boolean once(String key, Job<E> job) throws E {
+    Params firing = with("firing", Checks.firing(key)).patientParams();
+    return target.firing(firing).run(requireNonNull(job, "job"));
+  }
+
+  /**
+   * Like {@link #once(String, Job)}, but remembers a success only for {@code keep}: 1 s to 24 h.
+   */
   public <E extends Exception> boolean once(String key, Duration keep, Job<E> job) throws E {
     long keepMs = Checks.millis("keep", keep, Limits.TTL_MIN_MS, Limits.TTL_MAX_MS);
-    return target.firing(key, patientParams(), keepMs).run(requireNonNull(job, "job"));
+    return with("keepMs", keepMs).once(key, job);
   }
 
   Message options() {

@@ -15,7 +15,8 @@ final class LossFuture extends DaemonFuture<LockLostException> {
 
   /** Runs the application's callbacks, so the event loop must not call it. */
   void completeIfLost() {
-    LockLostException loss = observers.loss();
+    // A future that was cancelled tells the holder nothing.
+    LockLostException loss = isCompleted() ? null : observers.loss();
     if (loss != null) {
       complete(loss);
     }

@@ -63,6 +63,12 @@ record Message(Map<String, Object> fields) {
     return has(name) ? allOf(fields.get(name)) : List.of();
   }
 
+  List<Long> numbers(String name) {
+    return fields.get(name) instanceof List<?> items
+        ? items.stream().map(item -> item instanceof Number n ? n.longValue() : 0L).toList()
+        : List.of();
+  }
+
   String code() {
     return string("code");
   }
@@ -74,6 +80,12 @@ record Message(Map<String, Object> fields) {
   /** Returns whether the claim or session of the request does not exist any more. */
   boolean isGone() {
     return status() == 410;
+  }
+
+  /** Returns whether the request was rejected because of this field. */
+  boolean rejects(String field) {
+    return code().equals("bad_request")
+        && list("errors").stream().anyMatch(one -> one.string("pointer").endsWith("/" + field));
   }
 
   HoldfastException toException() {

@@ -30,7 +30,7 @@ final class Outbox {
   }
 
   private static final Set<String> UPKEEP =
-      Set.of("renew", "release", "downgrade", "session.keepalive", "session.end");
+      Set.of("renew", "adopt", "release", "downgrade", "session.keepalive", "session.end");
 
   private final List<Map<String, Object>> upkeep = new ArrayList<>();
   private final Set<Work> work = new LinkedHashSet<>();

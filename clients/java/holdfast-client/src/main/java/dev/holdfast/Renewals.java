@@ -24,10 +24,9 @@ final class Renewals {
   private static final Message NO_RESPONSE = new Message(Map.of());
 
   /** The shortest TTL that a late copy of a renewal may still set. */
-  long pendingTtlMs;
+  long pendingTtlMs = Limits.FOREVER_MS;
 
   private final Claim claim;
-  private final Keeper keeper;
   private final Connection connection;
   private final Schedule.Entry next;
 
@@ -42,11 +41,9 @@ final class Renewals {
   private volatile HoldfastException failure;
   private boolean isStopped;
 
-  Renewals(Keeper keeper, Claim claim, long pendingTtlMs, Moment until) {
-    this.keeper = keeper;
+  Renewals(Keeper keeper, Claim claim, Moment until) {
     this.connection = keeper.connection;
     this.claim = claim;
-    this.pendingTtlMs = pendingTtlMs;
     this.until = until;
     next = keeper.renewals.entry(this::renew);
   }
@@ -209,7 +206,6 @@ final class Renewals {
     }
     if (change.fields.get("ttlMs") instanceof Long ttlMs && change.isUnaccountedFor(response)) {
       pendingTtlMs = Math.min(pendingTtlMs, ttlMs);
-      keeper.recordPendingTtl(change.token, ttlMs);
     }
     connection.forget(change);
     change = null;

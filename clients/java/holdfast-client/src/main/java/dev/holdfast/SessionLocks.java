@@ -13,6 +13,9 @@ import java.util.Set;
 
 /** The locks that one session's keep-alives renew. It runs on the event loop. */
 final class SessionLocks {
+  /** In a keep-alive's list of forced locks, this stands for too many to list. */
+  private static final long ANY_TOKEN = 0;
+
   final NewSessions.Progress progress = new NewSessions.Progress();
 
   /** The acquires that wait in the client, so that the service can't end them with the session. */
@@ -24,24 +27,52 @@ final class SessionLocks {
   /** The locks that no keep-alive has renewed yet. The others cost nothing at a keep-alive. */
   private final Map<Claim, Long> grantedAt = new LinkedHashMap<>();
 
-  /**
-   * Locks from an earlier link, in turn. A keep-alive does not move their events to the new one.
-   */
-  private final Set<Claim> withoutEvents = new LinkedHashSet<>();
+  /** Locks from an earlier link. A keep-alive does not move their events to the new one. */
+  private final Set<Claim> withoutEvents = new HashSet<>();
+
+  /** The fencing tokens that the last keep-alive has listed as forced out. */
+  private Set<Long> forced = Set.of();
+
+  /** The locks to verify, because fencing tokens are unique only per lock. */
+  private final Set<Claim> suspects = new LinkedHashSet<>();
+
+  /** The suspects whose verification has failed. The next keep-alive tries again. */
+  private final Set<Claim> unverified = new HashSet<>();
+
+  private final Set<Call> verifying = new HashSet<>();
+
+  /** Ends the session of a closed client once its locks are released. It is null otherwise. */
+  Runnable afterLastLock;
 
   SessionLocks(Connection connection) {
     this.connection = connection;
   }
 
+  boolean isAwaited() {
+    return afterLastLock != null;
+  }
+
   void add(Claim lock) {
     all.add(lock);
     grantedAt.put(lock, EventLoop.now());
+    // The keep-alive's response may have overtaken the grant.
+    if (isListed(lock)) {
+      suspects.add(lock);
+      verifySuspects();
+    }
   }
 
   void remove(Claim lock) {
     all.remove(lock);
     grantedAt.remove(lock);
     withoutEvents.remove(lock);
+    suspects.remove(lock);
+    unverified.remove(lock);
+    if (all.isEmpty() && isAwaited()) {
+      Runnable end = afterLastLock;
+      afterLastLock = null;
+      end.run();
+    }
   }
 
   void relinked() {
@@ -60,7 +91,7 @@ final class SessionLocks {
     locks.forEach(Claim::stopRenewing);
   }
 
-  void renewed(Moment sentAt) {
+  void renewed(Moment sentAt, Message response) {
     for (Claim lock : List.copyOf(grantedAt.keySet())) {
       // A keep-alive that was sent before a lock was granted did not renew it.
       if (sentAt.monotonicMs() > grantedAt.get(lock)) {
@@ -68,22 +99,46 @@ final class SessionLocks {
         grantedAt.remove(lock);
       }
     }
-    withoutEvents.stream().limit(Limits.VERIFIED_LOCKS_MAX).toList().forEach(this::verify);
+    forced = Set.copyOf(response.numbers("forced"));
+    if (!response.has("forced")) {
+      // The service keeps no such list until its upgrade is final.
+      suspects.addAll(withoutEvents);
+    } else if (!forced.isEmpty()) {
+      all.stream().filter(this::isListed).forEach(suspects::add);
+    }
+    suspects.addAll(unverified);
+    unverified.clear();
+    verifySuspects();
+  }
+
+  private boolean isListed(Claim lock) {
+    return forced.contains(lock.fencingToken) || forced.contains(ANY_TOKEN);
+  }
+
+  private void verifySuspects() {
+    while (!suspects.isEmpty() && verifying.size() < Limits.VERIFYING_LOCKS_MAX) {
+      Claim lock = suspects.iterator().next();
+      suspects.remove(lock);
+      verify(lock);
+    }
   }
 
   private void verify(Claim lock) {
-    withoutEvents.remove(lock);
-    withoutEvents.add(lock);
     var call =
         new Call("verify", lock.grant.name, lock.grant.token, connection.settings.timeoutMs());
+    call.outlivesClose = true;
     call.handler =
         (response, error) -> {
-          if (error != null) {
-            Log.write(Level.DEBUG, "A lock of a session was not verified: " + error.getMessage());
-          } else if (!response.flag("current")) {
+          verifying.remove(call);
+          if (error == null && !response.flag("current")) {
             lock.lose("not_held");
+          } else if (error != null && all.contains(lock)) {
+            unverified.add(lock);
+            Log.write(Level.DEBUG, "A lock of a session was not verified: " + error.getMessage());
           }
+          verifySuspects();
         };
     connection.submit(call);
+    verifying.add(call);
   }
 }

@@ -19,7 +19,7 @@ class ChoiceTest {
   private static Link link(String host, long openedAt, String cluster) {
     var link = new Link(null, Endpoint.parse("http://" + host), null);
     link.openedAt = openedAt;
-    link.cluster = new ClusterReport(cluster, "");
+    link.cluster = new ClusterReport(cluster, false, 0);
     return link;
   }
 
@@ -45,13 +45,11 @@ class ChoiceTest {
 
   @Test
   void aNewClientWaitsForAMajority() {
-    var tie = new Choice(List.of(link("old", 100, ""), first, near), Map.of());
-    assertEquals("a", tie.commonestCluster());
+    var tie = new Choice(List.of(first, near), Map.of());
+    assertEquals("a", tie.commonestCluster().id());
     assertEquals(200, tie.dueAt(3));
-    near.cluster = new ClusterReport("b", "etcd");
-    assertEquals("b", tie.commonestCluster());
     var majority = new Choice(all, Map.of());
-    assertEquals("b", majority.commonestCluster());
+    assertEquals("b", majority.commonestCluster().id());
     assertEquals(115, majority.dueAt(3));
   }
 }

@@ -142,6 +142,28 @@ class CrowdsTest extends Scripted {
     server.next("session.end");
   }
 
+  @Test
+  void aSessionOutlastsTheCloseUntilItsLastLockInUseIsReleased() throws Exception {
+    var session = session();
+    var used = granted(HOUR_MS, session.lock("a")::acquire);
+    var unused = granted(HOUR_MS, session.lock("b")::acquire);
+    used.assertHeld();
+    var closing = run(() -> client.close(Duration.ZERO));
+    var release = server.next("release");
+    assertEquals(unused.lockToken(), release.token());
+    release.respond(204);
+    closing.result();
+    release.socket().close();
+    var keepAlive = server.next("session.keepalive");
+    keepAlive.send(keepAlive.responseOf(200, ",'ttlMs':60000,'expiresInMs':60000,'forced':[]"));
+    run(() -> assertThrows(LockLostException.class, used::release));
+    assertEquals(used.lockToken(), server.next("release").token());
+    server.next("session.end").respond(204);
+    while (keepAlive.socket().isOpen()) {
+      Thread.sleep(10);
+    }
+  }
+
   private Request confirmWatch(int revision, int queueLength) throws Exception {
     var request = server.next("watch");
     request.respond(200);

@@ -6,6 +6,7 @@ import static org.junit.jupiter.api.Assertions.assertInstanceOf;
 import static org.junit.jupiter.api.Assertions.assertNotEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
+import static org.junit.jupiter.api.Assertions.fail;
 
 import dev.holdfast.internal.Limits;
 import java.time.Duration;
@@ -13,6 +14,8 @@ import org.junit.jupiter.api.Test;
 
 /** The rules of all clients that the conformance suite can't provoke with a real server. */
 class RulesTest extends Scripted {
+  private static final Handle HANDLE = new Handle("a", "token", 7, 60_000, Limits.FOREVER_MS);
+
   @Test
   void theDeadlineCountsFromTheRequest() throws Exception {
     var caller = call(client.lock("a")::acquire);
@@ -78,17 +81,51 @@ class RulesTest extends Scripted {
   }
 
   @Test
-  void sentOnceIsDecidedForEachLinkAndADrainingServerIsLeft() throws Exception {
-    try (var old = new ScriptedServer("holdfast.v1.json")) {
-      old.isDown = true;
-      client = Holdfast.connect(server.url(), old.url());
+  void aDrainingServerIsLeft() throws Exception {
+    try (var next = new ScriptedServer()) {
+      next.isDown = true;
+      client = Holdfast.builder(server.url(), next.url()).clusterId("0123456789abcdef").connect();
       run(hold(HOUR_MS)::release);
       var release = server.next("release");
       assertTrue(release.message().flag("sentOnce"));
-      old.isDown = false;
+      next.isDown = false;
       release.reject(503, "draining");
       server.isDown = true;
-      assertFalse(old.next("release").message().has("sentOnce"));
+      next.next("release");
+    }
+  }
+
+  @Test
+  void aServerThatLacksWhatACallNeedsIsTooOld() throws Exception {
+    var firing = call(() -> client.lock("a").once("monday", lock -> fail()));
+    server.next("acquire").rejectField("firing");
+    assertEquals("server_too_old", firing.error().code());
+    var adopting = call(() -> client.adopt(HANDLE));
+    server.next("adopt").rejectField("op");
+    assertEquals("server_too_old", adopting.error().code());
+    try (var old = new ScriptedServer("holdfast.v1.json");
+        var other = Holdfast.connect(old.url())) {
+      assertEquals("server_too_old", call(() -> other.get("a")).error().code());
+    }
+  }
+
+  @Test
+  void aLinkIsDroppedWhenAnotherServerReportsANewerRestore() throws Exception {
+    try (var restored = new ScriptedServer()) {
+      restored.isDown = true;
+      restored.restore = 1L << 52;
+      client =
+          Holdfast.builder(server.url(), restored.url()).clusterId("0123456789abcdef").connect();
+      var lock = hold(HOUR_MS);
+      var reading = call(() -> client.get("a"));
+      var get = server.next("get");
+      restored.isDown = false;
+      // No server is light enough, so only the restore can make the client change.
+      get.send("{'event':'move','below':0}");
+      restored.next("get").respond(200);
+      reading.result();
+      restored.next("renew").reject(410, "not_held");
+      assertEquals("not_held", lock.lost().get().reason());
     }
   }
 
@@ -123,15 +160,15 @@ class RulesTest extends Scripted {
   }
 
   @Test
-  void aFailedAdoptionLimitsTheNext() throws Exception {
-    var failing = call(() -> client.adopt(new Handle("a", "token", 7, 60_000, Limits.FOREVER_MS)));
-    server.next("renew").grant(HOUR_MS);
-    assertEquals(60_000, server.next("renew").message().number("ttlMs"));
-    failing.thread().interrupt();
-    assertEquals("cancelled", failing.error().code());
-    var next = call(() -> client.adopt(new Handle("a", "token", 7, HOUR_MS, Limits.FOREVER_MS)));
-    server.next("renew").grant(HOUR_MS);
-    assertTrue(next.result().remaining().toMillis() < 60_000);
+  void anAdoptionWithoutAResultReleasesOnlyItsNewToken() throws Exception {
+    var adopting = call(() -> client.adopt(HANDLE));
+    var first = server.next("adopt");
+    first.reject(504, "outcome_unknown");
+    String token = first.message().string("newLockToken");
+    assertEquals(token, server.next("adopt").message().string("newLockToken"));
+    adopting.thread().interrupt();
+    assertEquals("cancelled", adopting.error().code());
+    assertEquals(token, server.next("release").token());
   }
 
   @Test

@@ -15,12 +15,14 @@ abstract class Scripted {
   static final Duration HOUR = Duration.ofHours(1);
   static final long HOUR_MS = HOUR.toMillis();
 
-  final ScriptedServer server = new ScriptedServer("holdfast.v1.1.json");
+  final ScriptedServer server = new ScriptedServer();
   Holdfast client = Holdfast.builder(server.url()).timeout(Duration.ofSeconds(50)).connect();
 
   /** A call that runs on its own thread. */
   record Caller<T>(Thread thread, Future<T> future) {
     T result() throws Exception {
+      // A lock is in use while the thread that acquired it lives.
+      thread.join();
       return future.get();
     }
 

@@ -56,6 +56,10 @@ final class ScriptedServer extends WebSocketServer implements AutoCloseable {
       send(grantOf(expiresInMs));
     }
 
+    void rejectField(String field) {
+      send(responseOf(400, ",'code':'bad_request','errors':[{'pointer':'/0/" + field + "'}]"));
+    }
+
     String lossEvent() {
       return "{'event':'lost','reason':'forced','lockToken':'" + token() + "'}";
     }
@@ -64,8 +68,14 @@ final class ScriptedServer extends WebSocketServer implements AutoCloseable {
   /** While it is set, each connection is closed at its next request. */
   volatile boolean isDown;
 
+  volatile long restore;
+
   private final BlockingQueue<Request> requests = new LinkedBlockingQueue<>();
   private final CompletableFuture<Void> started = new CompletableFuture<>();
+
+  ScriptedServer() {
+    this(Link.PROTOCOL);
+  }
 
   ScriptedServer(String protocol) {
     super(
@@ -100,7 +110,8 @@ final class ScriptedServer extends WebSocketServer implements AutoCloseable {
         if (isDown) {
           socket.close();
         } else if (message.string("op").equals("ping")) {
-          request.respond(200);
+          String cluster = ",'cluster':'0123456789abcdef','storage':'embedded','restore':";
+          request.send(request.responseOf(200, cluster + restore));
         } else {
           requests.add(request);
         }

@@ -124,19 +124,21 @@ class ThreadsTest extends Scripted {
   }
 
   @Test
-  void closeWaitsForAnotherThreadThatNeverChecksItsLock() throws Exception {
+  void closeLeavesTheLockOfAnotherThreadThatNeverChecksItsLock() throws Exception {
     var granting =
         call(
             () -> {
               server.next("acquire").grant(HOUR_MS);
               return null;
             });
-    client.lock("a").acquire();
+    var lock = client.lock("a").acquire();
     granting.result();
     long startedAt = EventLoop.now();
-    run(client::close);
-    server.next("release").respond(204);
+    run(client::close).result();
     assertTrue(EventLoop.now() - startedAt >= 2_000);
+    var keeping = run(() -> lock.keep(HOUR));
+    server.next("renew").grant(HOUR_MS);
+    keeping.result();
   }
 
   /**

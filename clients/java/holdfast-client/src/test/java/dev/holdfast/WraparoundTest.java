@@ -24,7 +24,7 @@ class WraparoundTest extends Scripted {
   void aLockIsRenewedAndExpiresAcrossEachLimit() throws Exception {
     for (long limit : new long[] {1L << 31, 1L << 32}) {
       client.closeLeavingLocks(Duration.ZERO);
-      try (var own = new ScriptedServer("holdfast.v1.1.json")) {
+      try (var own = new ScriptedServer()) {
         client = Holdfast.connect(own.url());
         set(client.connection.loop, "originNanos", System.nanoTime() - (limit - 500) * 1_000_000);
         set(client.connection.loop, "sequence", limit - 2);

@@ -177,11 +177,8 @@ public final class Limits {
   /** An outage is logged after this time, or after the timeout if that is shorter. */
   public static final long OUTAGE_WARNING_MS = 10_000;
 
-  /** How many locks of a session are verified after one keep-alive. */
-  public static final int VERIFIED_LOCKS_MAX = 100;
-
-  /** How many failed adoptions the client remembers. */
-  public static final int FAILED_ADOPTIONS_MAX = 10_000;
+  /** How many locks of a session are being verified at a time. */
+  public static final int VERIFYING_LOCKS_MAX = 100;
 
   /** How long a caller waits for the event loop after its timeout. */
   public static final long STALL_MS = 500;

@@ -41,6 +41,7 @@ public final class Driver {
   private static final PrintStream OUT = new PrintStream(System.out, true, UTF_8);
 
   private final Map<?, ?> command;
+  private final Map<String, Object> response = new HashMap<>();
 
   private Driver(Map<?, ?> command) {
     this.command = command;
@@ -50,21 +51,36 @@ public final class Driver {
     var in = new BufferedReader(new InputStreamReader(System.in, UTF_8));
     for (String line; (line = in.readLine()) != null; ) {
       var driver = new Driver((Map<?, ?>) Json.read(line));
-      var thread = new Thread(driver::respond);
-      thread.setDaemon(true);
-      THREADS.put(driver.number("id", 0), thread);
-      thread.start();
+      Thread worker = start(driver::work);
+      THREADS.put(driver.number("id", 0), worker);
+      start(() -> driver.respondAfter(worker));
     }
   }
 
-  private void respond() {
-    Map<String, Object> response = new HashMap<>(Map.of("id", command.get("id")));
+  private static Thread start(Runnable task) {
+    var thread = new Thread(task);
+    thread.setDaemon(true);
+    thread.start();
+    return thread;
+  }
+
+  /** A lock is in use while the thread that acquired it lives, so that thread ends first. */
+  private void respondAfter(Thread worker) {
+    try {
+      worker.join();
+    } catch (InterruptedException e) {
+      throw new AssertionError(e);
+    }
+    response.put("id", command.get("id"));
+    OUT.println(Json.write(response));
+  }
+
+  private void work() {
     try {
       response.put("result", perform(OBJECTS.get(number("target", 0))));
     } catch (IOException | GeneralSecurityException | RuntimeException e) {
       response.put("error", describeError(e));
     }
-    OUT.println(Json.write(response));
   }
 
   private Object perform(Object target) throws IOException, GeneralSecurityException {

@@ -1,0 +1,142 @@
+package dev.holdfast;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import java.time.Duration;
+import java.util.concurrent.Semaphore;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
+
+/** Which returns of a job count as a success. */
+class FiringTest extends Scripted {
+  private final Semaphore started = new Semaphore(0);
+  private final Semaphore mayReturn = new Semaphore(0);
+
+  private void work() {
+    started.release();
+    mayReturn.acquireUninterruptibly();
+  }
+
+  private void sleepUntilInterrupted() {
+    started.release();
+    assertThrows(InterruptedException.class, () -> Thread.sleep(HOUR_MS));
+  }
+
+  private void grantAndStart() throws Exception {
+    server.next("acquire").grant(HOUR_MS);
+    started.acquire();
+  }
+
+  private void confirm(String outcome) throws Exception {
+    var release = server.next("release");
+    assertEquals(outcome, release.message().string("outcome"));
+    release.respond(204);
+  }
+
+  @ParameterizedTest
+  @CsvSource({
+    "never, succeeded",
+    "checks before, succeeded",
+    "scope before, succeeded",
+    "checks after, failed",
+    "renews after, failed",
+    "joins lost, failed",
+    "has ended, failed"
+  })
+  void duringACloseOnlyAJobThatMayHaveNoticedItFails(String how, String outcome) throws Exception {
+    Job<RuntimeException> job =
+        lock -> {
+          switch (how) {
+            case "checks before" -> lock.assertHeld();
+            case "scope before" -> lock.interruptOnLoss().close();
+            case "has ended" -> assertFalse(lock.ended().isDone());
+            default -> {}
+          }
+          work();
+          switch (how) {
+            case "checks after" -> assertFalse(lock.isHeld());
+            case "renews after" -> assertThrows(LockLostException.class, lock::renew);
+            case "joins lost" -> assertEquals("closed", lock.lost().join().reason());
+            default -> {}
+          }
+        };
+    var firing = call(() -> client.lock("a").once("monday", job));
+    grantAndStart();
+    client.close(Duration.ZERO);
+    mayReturn.release();
+    confirm(outcome);
+    if (outcome.equals("succeeded")) {
+      assertTrue(firing.result());
+    } else {
+      assertEquals("closed", ((LockLostException) firing.error()).reason());
+    }
+  }
+
+  @Test
+  void aJobThatSwallowsAnInterruptFails() throws Exception {
+    var firing = call(() -> client.lock("a").once("monday", lock -> sleepUntilInterrupted()));
+    grantAndStart();
+    firing.thread().interrupt();
+    confirm("failed");
+    assertEquals("cancelled", firing.error().code());
+  }
+
+  @Test
+  void aJobFailsIfTheLossOfALeadershipAroundItInterruptsIt() throws Exception {
+    Leader<HeldLock, RuntimeException> leader =
+        leadership -> client.lock("a").once("monday", lock -> sleepUntilInterrupted());
+    call(() -> assertThrows(HoldfastException.class, () -> client.lock("b").campaign(leader)));
+    var election = server.next("acquire");
+    election.grant(HOUR_MS);
+    grantAndStart();
+    election.send(election.lossEvent());
+    confirm("failed");
+  }
+
+  @Test
+  void aCampaignStillSeesInterruptsAfterAFiring() throws Exception {
+    Leader<HeldLock, RuntimeException> leader =
+        leadership -> {
+          client.lock("a").once("monday", lock -> {});
+          sleepUntilInterrupted();
+          leadership.ended().join();
+        };
+    var campaign =
+        call(
+            () -> {
+              client.lock("b").campaign(leader);
+              return true;
+            });
+    server.next("acquire").grant(HOUR_MS);
+    server.next("acquire").grant(HOUR_MS);
+    confirm("succeeded");
+    started.acquire();
+    campaign.thread().interrupt();
+    confirm("");
+    assertTrue(campaign.result());
+  }
+
+  @Test
+  void aSuccessIsRetriedAfterACloseThatLeavesItsLocks() throws Exception {
+    var firing = call(() -> client.lock("a").once("monday", lock -> {}));
+    server.next("acquire").grant(HOUR_MS);
+    server.next("release");
+    client.closeLeavingLocks(Duration.ZERO);
+    confirm("succeeded");
+    assertTrue(firing.result());
+  }
+
+  @Test
+  void aSuccessThatIsNotRecordedIsNeverReleasedAsAnythingElse() throws Exception {
+    var firing = call(() -> client.lock("a").once("monday", lock -> {}));
+    server.next("acquire").grant(HOUR_MS);
+    server.next("release").reject(500, "internal");
+    assertEquals("not_recorded", firing.error().code());
+    confirm("succeeded");
+    assertNothingElseIsSent();
+  }
+}
