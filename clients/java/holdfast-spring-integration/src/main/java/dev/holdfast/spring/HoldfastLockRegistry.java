@@ -18,6 +18,12 @@ import org.springframework.integration.support.locks.RenewableLockRegistry;
  */
 public class HoldfastLockRegistry
     implements ExpirableLockRegistry<DistributedLock>, RenewableLockRegistry<DistributedLock> {
+  /**
+   * LockRegistryLeaderInitiator notices a loss only at its next heartbeat, by default after up to
+   * 550 ms. The next leader must not start before that.
+   */
+  private static final Duration LOCK_DELAY = Duration.ofSeconds(2);
+
   private final Holdfast client;
   private final String prefix;
   private final UnaryOperator<LockRequest<HeldLock>> options;
@@ -28,7 +34,10 @@ public class HoldfastLockRegistry
     this(client, prefix, UnaryOperator.identity());
   }
 
-  /** {@code options} applies to each lock, as in {@code lock -> lock.ttl(ttl)}. */
+  /**
+   * {@code options} applies to each lock, as in {@code lock -> lock.ttl(ttl)}. The default of
+   * {@link LockRequest#lockDelay} is two seconds.
+   */
   public HoldfastLockRegistry(
       Holdfast client, String prefix, UnaryOperator<LockRequest<HeldLock>> options) {
     this.client = requireNonNull(client, "client");
@@ -66,6 +75,6 @@ public class HoldfastLockRegistry
   public void expireUnusedOlderThan(long age) {}
 
   private LockRequest<HeldLock> requestOf(Object key) {
-    return options.apply(client.lock(prefix + keys.textOf(key)));
+    return options.apply(client.lock(prefix + keys.textOf(key)).lockDelay(LOCK_DELAY));
   }
 }

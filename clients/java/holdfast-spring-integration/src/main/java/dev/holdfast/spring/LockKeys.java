@@ -2,7 +2,10 @@ package dev.holdfast.spring;
 
 import static java.util.Objects.requireNonNull;
 
+import com.fasterxml.jackson.core.io.NumberOutput;
 import java.lang.System.Logger.Level;
+import java.lang.reflect.Method;
+import java.lang.reflect.RecordComponent;
 import java.time.temporal.TemporalAccessor;
 import java.util.Collection;
 import java.util.Date;
@@ -13,6 +16,7 @@ import java.util.SortedMap;
 import java.util.SortedSet;
 import java.util.UUID;
 import java.util.concurrent.ConcurrentHashMap;
+import org.springframework.util.ReflectionUtils;
 
 /** Turns keys into text. JVMs that wrote a key differently would not exclude each other. */
 final class LockKeys {
@@ -43,11 +47,33 @@ final class LockKeys {
       map.values().forEach(this::check);
     } else if (part instanceof Optional<?> optional) {
       optional.ifPresent(this::check);
-    } else if ((part instanceof Double || part instanceof Float) && text.contains("E")) {
-      warn(part, "Java 17 writes a few numbers with other digits than later versions, as 2.0E23");
+    } else if (hasOldDigits(part, text)) {
+      throw rejection(part, "Java 19 and later write " + text + " with other digits");
     } else if (!isPlainValue(part)) {
-      warn(part, "make sure that its toString depends only on its value");
+      if (part instanceof Record) {
+        checkComponents(part, text);
+      }
+      warn(part);
     }
+  }
+
+  /** A record's own toString may leave components out, and then they don't matter. */
+  private void checkComponents(Object key, String text) {
+    for (RecordComponent component : key.getClass().getRecordComponents()) {
+      Method accessor = component.getAccessor();
+      if (accessor.trySetAccessible()) {
+        Object value = ReflectionUtils.invokeMethod(accessor, key);
+        if (text.contains(String.valueOf(value))) {
+          check(value);
+        }
+      }
+    }
+  }
+
+  /** Jackson's fast writer has the algorithm of Java 19, which changed a few numbers' digits. */
+  private static boolean hasOldDigits(Object part, String text) {
+    return (part instanceof Double d && !text.equals(NumberOutput.toString(d, true)))
+        || (part instanceof Float f && !text.equals(NumberOutput.toString(f, true)));
   }
 
   private static boolean isPlainValue(Object part) {
@@ -66,13 +92,14 @@ final class LockKeys {
             .formatted(part.getClass().getTypeName(), reason));
   }
 
-  private void warn(Object part, String advice) {
+  private void warn(Object part) {
     String type = part.getClass().getName();
     if (warnedTypes.add(type)) {
       String warning =
-          "A lock key of type %s may have another text in another JVM: %s. Changing the text"
-              + " renames the lock, so old and new processes would not exclude each other";
-      System.getLogger("dev.holdfast.spring").log(Level.WARNING, warning.formatted(type, advice));
+          "A lock key of type %s may have another text in another JVM: make sure that its toString"
+              + " depends only on its value. Changing the text renames the lock, so old and new"
+              + " processes would not exclude each other";
+      System.getLogger("dev.holdfast.spring").log(Level.WARNING, warning.formatted(type));
     }
   }
 }

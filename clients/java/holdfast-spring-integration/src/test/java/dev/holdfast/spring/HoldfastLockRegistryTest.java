@@ -30,7 +30,10 @@ import org.springframework.integration.leader.DefaultCandidate;
 import org.springframework.integration.leader.event.OnGrantedEvent;
 import org.springframework.integration.support.leader.LockRegistryLeaderInitiator;
 
-/** Spring's own leader election, against the real server that `npm run test:group -- clients` starts. */
+/**
+ * Spring's own leader election, against the real server that `npm run test:group -- clients`
+ * starts.
+ */
 @EnabledIfEnvironmentVariable(named = "HOLDFAST_TEST_URL", matches = ".+")
 class HoldfastLockRegistryTest {
   private static final Duration TWO_SECONDS = Duration.ofSeconds(2);
@@ -91,8 +94,8 @@ class HoldfastLockRegistryTest {
   }
 
   @Test
-  void withALockDelayALostLeaderIsRevokedBeforeTheNextIsGranted() throws Exception {
-    start("a", new HoldfastLockRegistry(client, prefix, lock -> lock.lockDelay(TWO_SECONDS)));
+  void aLostLeaderIsRevokedBeforeTheNextIsGranted() throws Exception {
+    start("a", registry);
     assertEquals("a granted", events.take());
     other.forceRelease(prefix + "leader", "test");
     rival.executeLocked("leader", () -> assertEquals("a revoked", events.poll()));

@@ -20,6 +20,8 @@ import org.junit.jupiter.api.parallel.Isolated;
 class LockKeysTest {
   record OrderId(int number) {}
 
+  record Wrapper(Object part) {}
+
   private final LockKeys keys = new LockKeys();
 
   @Test
@@ -46,7 +48,20 @@ class LockKeysTest {
       assertEquals(key.toString(), keys.textOf(key));
     }
     logger.setFilter(null);
-    assertEquals(List.of(OrderId.class.getName(), "java.lang.Double", "java.lang.Float"), types);
+    assertEquals(List.of(OrderId.class.getName()), types);
+  }
+
+  @Test
+  void aNumberHasTheDigitsOfEveryVersionOrIsRejected() {
+    Map.of(Double.valueOf("2e23"), "2.0E23", Float.valueOf("123456789"), "1.2345679E8")
+        .forEach(
+            (number, text) -> {
+              if (Runtime.version().feature() < 19) {
+                assertThrows(IllegalArgumentException.class, () -> keys.textOf(number));
+              } else {
+                assertEquals(text, keys.textOf(number));
+              }
+            });
   }
 
   @Test
@@ -58,6 +73,8 @@ class LockKeysTest {
           Set.of(1, 2),
           Map.of(1, 2),
           List.of(new Object()),
+          new Wrapper(new byte[1]),
+          new Wrapper(new Wrapper(Set.of(1, 2))),
           Date.from(Instant.EPOCH)
         }) {
       assertThrows(IllegalArgumentException.class, () -> keys.textOf(key));
