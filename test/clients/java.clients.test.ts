@@ -115,6 +115,49 @@ function stoppingProgramOf(guide: string): string {
     }`;
 }
 
+/**
+ * Three replicas run the recipe for Spring through both changes of the clocks, and the first attempt of each
+ * firing fails. Then Spring itself schedules a replica that starts hours after a firing.
+ */
+function scheduledProgramOf(recipes: string): string {
+  const recipe = /^### With Spring$.*?^```java\n(.*?)^```/ms.exec(recipes)![1];
+  return `package nightly;
+    import java.time.*; import java.util.*; import org.springframework.context.annotation.*;
+    ${recipe.replace('Clock.system(', '((InstantSource) () -> Reports.now).withZone(')}
+    @org.springframework.scheduling.annotation.EnableScheduling
+    class Reports {
+      static volatile Instant now;
+      static final Set<LocalDateTime> tried = new HashSet<>();
+      static final java.util.concurrent.Semaphore sent = new java.util.concurrent.Semaphore(0);
+      static void send(LocalDateTime due, Object lock) {
+        if (tried.add(due)) throw new IllegalStateException();
+        System.out.println(due + " at " + now);
+        sent.release();
+      }
+      public static void main(String[] args) throws Exception {
+        var client = Holdfast.connect(args[0]);
+        for (var start : List.of("2027-03-27T18:00:00Z", "2027-10-30T18:00:00Z")) {
+          now = Instant.parse(start);
+          var replicas = List.of(new NightlyReport(client), new NightlyReport(client), new NightlyReport(client));
+          for (int step = 0; step < 2 * 24 * 6; step++, now = now.plusSeconds(600)) {
+            for (var replica : replicas) {
+              try { replica.sendIfDue(); } catch (IllegalStateException firstAttempt) {}
+            }
+          }
+        }
+        now = Instant.parse("2027-12-01T09:00:00Z");
+        tried.add(LocalDateTime.parse("2027-12-01T02:30"));
+        sent.drainPermits();
+        var spring = new AnnotationConfigApplicationContext();
+        spring.registerBean(Holdfast.class, () -> client);
+        spring.register(Reports.class, NightlyReport.class);
+        spring.refresh();
+        sent.acquire();
+        spring.close();
+      }
+    }`;
+}
+
 function startApplication(url: string, { onTestFinished }: TestContext, ...command: string[]) {
   const args = [...java.slice(1), ...command];
   const env = { ...process.env, HOLDFAST_TEST_URL: url };
@@ -141,12 +184,16 @@ describe.skipIf(javaMissing).concurrent('Java', () => {
     await mkdir(join(folder.path, 'shop'));
     await writeFile(join(folder.path, 'shop/Jobs.java'), stoppingProgramOf(guide));
     await writeFile(join(folder.path, 'Guide.java'), programOf(guide));
+    await mkdir(join(folder.path, 'nightly'));
+    const recipes = await readFile(join(ROOT, 'docs/guides/recipes.md'), 'utf8');
+    await writeFile(join(folder.path, 'nightly/Reports.java'), scheduledProgramOf(recipes));
     await run(folder.path, [
       ...java,
       'com.sun.tools.javac.Main',
       '-proc:none',
       'Guide.java',
       'shop/Jobs.java',
+      'nightly/Reports.java',
     ]);
   });
 
@@ -168,6 +215,16 @@ describe.skipIf(javaMissing).concurrent('Java', () => {
       '2 machines',
       'balance 115',
       'sending invoices',
+    ]);
+  });
+
+  test("the recipe for Spring runs each day's firing once, in summer time too and after a late start", async () => {
+    expect((await run(folder.path, [...java, 'nightly.Reports', server.url])).trim().split('\n')).toEqual([
+      '2027-03-28T02:30 at 2027-03-28T01:00:00Z',
+      '2027-03-29T02:30 at 2027-03-29T00:30:00Z',
+      '2027-10-31T02:30 at 2027-10-31T00:30:00Z',
+      '2027-11-01T02:30 at 2027-11-01T01:30:00Z',
+      '2027-12-01T02:30 at 2027-12-01T09:00:00Z',
     ]);
   });
 
@@ -215,7 +272,7 @@ describe.skipIf(javaMissing).concurrent('Java', () => {
       await once(child, 'close');
       const response = await fetch(`${server.url}/v1/locks/${name}`);
       const { holders } = (await response.json()) as { holders: { expiresInMs: number }[] };
-      expect(holders[0].expiresInMs).toBeLessThan(14 * 60_000);
+      expect(holders[0].expiresInMs).toBeLessThan(5 * 60_000);
       if (name === 'Spring') {
         // The client warns of the running job, after java.util.logging has shut down.
         expect(lines).toContainEqual(expect.stringMatching(/WARN dev.holdfast - .*"Spring" is in use/));
