@@ -195,7 +195,11 @@ export class Process {
       this.connections.open -= count;
       ops.respond(isServed, count);
     };
-    (slot === this.id ? this.worker : this.links.get(slot)!).add({ ...ops, respond });
+    (slot === this.id ? this.worker : this.links.get(slot)!).add({
+      count: ops.count,
+      kind: ops.kind,
+      respond,
+    });
   }
 
   step(): void {
@@ -272,7 +276,7 @@ class Link {
     };
     this.read += ops.count;
     this.open += ops.count;
-    owner.send(this.model.owners.indexOf(owner), { ...ops, respond });
+    owner.send(this.model.owners.indexOf(owner), { count: ops.count, kind: ops.kind, respond });
     this.report();
   }
 

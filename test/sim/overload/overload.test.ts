@@ -258,6 +258,17 @@ describe('an outage', () => {
     expectUndisturbed(healthy, 5);
   });
 
+  it.each([0, 5_000])('leaves no patience to a flood that begins %i ms after it', (afterMs) => {
+    const model = new Model(30);
+    const flood = model.call(0);
+    flood.send(1);
+    model.owners[0].worker.pausedUntil = 1_500;
+    model.run(1_500 + afterMs);
+    flood.perMs = 60;
+    model.run(TIMEOUT_MS - 2_500);
+    expect(flood.rejected).toBeGreaterThan(0);
+  });
+
   it('that outlasts their timeout gets the ops passed on, so that they get its error', () => {
     const model = new Model(CAPACITY);
     const load = model.call(20);
@@ -321,10 +332,54 @@ describe('nothing is rejected', () => {
     expect(rejected.slice(3)).toEqual([0, 0, 0]);
   });
 
+  interface SlowCommits {
+    readonly owners: number;
+    readonly perMs: number;
+    readonly callers: number;
+    readonly hasGateway: boolean;
+    /** Each sets the latency of the owners from `owner` on. */
+    readonly phases: readonly { ms: number; latencyMs: number; owner: number }[];
+  }
+
+  function outcomeOf(
+    { owners, perMs, callers, hasGateway, phases }: SlowCommits,
+    { admitsAll = false } = {},
+  ) {
+    const model = new Model(...Array<number>(owners).fill(CAPACITY));
+    const entry = hasGateway ? model.addGateway() : model.owners[0];
+    for (const process of [entry, ...model.owners]) process.admitsAll = admitsAll;
+    const load = Array.from({ length: callers }, () => model.call(perMs / callers, { entry }));
+    const outcome = { rejected: 0, slowestMs: 0 };
+    const run = (ms: number): void => {
+      model.run(ms);
+      outcome.rejected += total(load, 'rejected');
+      outcome.slowestMs = Math.max(outcome.slowestMs, ...load.map(({ slowestMs }) => slowestMs));
+    };
+    for (const one of phases) {
+      for (const { worker } of model.owners.slice(one.owner % owners)) worker.latencyMs = one.latencyMs;
+      run(one.ms);
+    }
+    for (const caller of load) caller.perMs = 0;
+    for (const { worker } of model.owners) worker.latencyMs = 2;
+    run(TIMEOUT_MS);
+    return outcome;
+  }
+
+  it('of a load near the capacity while the owners keep going down and coming back', () => {
+    const lengths = [1_466, 1_055, 1_238, 789, 769, 236, 1_412, 836];
+    const latencies = [854, 12, 1_389, 1_219, 600, 1_268, 1_346, 149];
+    const phases = lengths.map((ms, i) => ({
+      ms,
+      latencyMs: latencies[i],
+      owner: i === 2 || i === 3 ? 1 : 0,
+    }));
+    expect(outcomeOf({ owners: 2, perMs: 87, callers: 2, hasGateway: false, phases }).rejected).toBe(0);
+  });
+
   it("of a load that is served in full without admission, whatever etcd's latency does", () => {
     const latencyMs = fc.oneof(fc.integer({ min: 1, max: 150 }), fc.integer({ min: 1, max: 1_500 }));
     const phase = fc.record({ ms: fc.integer({ min: 50, max: 1_500 }), latencyMs, owner: fc.nat(2) });
-    const scenario = fc.record({
+    const scenarios = fc.record({
       owners: fc.integer({ min: 1, max: 3 }),
       perMs: fc.integer({ min: 1, max: 90 }),
       callers: fc.integer({ min: 1, max: 3 }),
@@ -332,30 +387,13 @@ describe('nothing is rejected', () => {
       phases: fc.array(phase, { minLength: 2, maxLength: 8 }),
     });
     let served = 0;
-    const property = fc.property(scenario, ({ owners, perMs, callers, hasGateway, phases }) => {
-      const [without, gated] = [true, false].map((admitsAll) => {
-        const model = new Model(...Array<number>(owners).fill(CAPACITY));
-        const entry = hasGateway ? model.addGateway() : model.owners[0];
-        for (const process of [entry, ...model.owners]) process.admitsAll = admitsAll;
-        const load = Array.from({ length: callers }, () => model.call(perMs / callers, { entry }));
-        const outcome = { rejected: 0, slowestMs: 0 };
-        const run = (ms: number): void => {
-          model.run(ms);
-          outcome.rejected += total(load, 'rejected');
-          outcome.slowestMs = Math.max(outcome.slowestMs, ...load.map(({ slowestMs }) => slowestMs));
-        };
-        for (const one of phases) {
-          for (const { worker } of model.owners.slice(one.owner % owners)) worker.latencyMs = one.latencyMs;
-          run(one.ms);
-        }
-        for (const caller of load) caller.perMs = 0;
-        for (const { worker } of model.owners) worker.latencyMs = 2;
-        run(TIMEOUT_MS);
-        return outcome;
-      });
+    const property = fc.property(scenarios, (scenario) => {
+      const without = outcomeOf(scenario, { admitsAll: true });
       if (without.rejected > 0 || without.slowestMs > TIMEOUT_MS) return;
+      // The queue is bounded on purpose, and without admission only memory bounds the backlog.
+      if (without.slowestMs * scenario.perMs > LIMITS.queuedOpsMax) return;
       served++;
-      expect(gated.rejected).toBe(0);
+      expect(outcomeOf(scenario).rejected).toBe(0);
     });
     const numRuns = Number(process.env['HOLDFAST_OVERLOAD_RUNS'] ?? 30);
     fc.assert(property, { numRuns });

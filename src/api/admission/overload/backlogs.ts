@@ -31,7 +31,9 @@ export class Backlogs {
   /** The last sweep at which all destinations were down. */
   private outageAt = -Infinity;
   private readonly sources: BacklogSources;
-  private isRecovering = false;
+  private isAfterOutage = false;
+  /** After an outage, some slots had no owner at the last sweep. */
+  private lacksOwner = false;
 
   constructor(sources: BacklogSources) {
     this.sources = sources;
@@ -53,9 +55,8 @@ export class Backlogs {
   sweep(now: number): { readonly isOutage: boolean; readonly areAllWorking: boolean } {
     const states = this.states();
     if (states.every((state) => state === WorkState.down)) this.outageAt = now;
-    this.isRecovering =
-      now - this.outageAt < RECOVERY_MS_MAX &&
-      (states.includes(WorkState.down) || this.sources.routing.lacksOwner());
+    this.isAfterOutage = now - this.outageAt < RECOVERY_MS_MAX;
+    this.lacksOwner = this.isAfterOutage && this.sources.routing.lacksOwner();
     return {
       isOutage: this.outageAt === now,
       areAllWorking: states.every((one) => one === WorkState.working),
@@ -88,7 +89,8 @@ export class Backlogs {
       up++;
       if (link.fill >= fill) filled++;
     }
-    const countsOpen = best !== WorkState.working || this.isRecovering;
+    const isRecovering = this.isAfterOutage && (this.lacksOwner || up < added.length + peers.backlogs.size);
+    const countsOpen = best !== WorkState.working || isRecovering;
     if (countsOpen && connections.open >= fill * LIMITS.stalledOpsMax) return 1;
     return up > 0 ? filled / up : 0;
   }

@@ -16,7 +16,8 @@ export class LoadState {
   private readonly requestTimeoutMs: number;
   /** When a state that passes by itself ends. */
   private endsAt = -Infinity;
-  private longQueue: { readonly since: number; peakOps: number } | undefined;
+  private outageAt = -Infinity;
+  private longQueue: { readonly since: number; readonly firstOps: number; peakOps: number } | undefined;
 
   constructor(requestTimeoutMs: number) {
     this.requestTimeoutMs = requestTimeoutMs;
@@ -24,15 +25,25 @@ export class LoadState {
 
   /** How long a request may wait, unless it is being shed. */
   get patienceMs(): number {
-    return this.requestTimeoutMs * (this.name === 'outage' || this.name === 'recovering' ? 7 / 8 : 1 / 2);
+    return this.name === 'outage' || this.name === 'recovering'
+      ? (this.requestTimeoutMs * 7) / 8
+      : this.usualPatienceMs;
+  }
+
+  private get usualPatienceMs(): number {
+    return this.requestTimeoutMs / 2;
   }
 
   update({ isOutage, hasShed, isQueueing, longQueueOps }: Load, now: number): void {
     const hasStood = this.hasStood(longQueueOps, now);
+    if (isOutage) this.outageAt = now;
+    // The outage's backlog has passed. A later flood must not get its patience, which leaves no time to serve.
+    const hasRecovered =
+      this.name === 'recovering' && !isQueueing && now - this.outageAt >= this.usualPatienceMs;
     if (isOutage) this.enter('outage', now);
     else if (this.name === 'outage') this.enter('recovering', now + 2 * this.requestTimeoutMs);
     else if (hasShed || hasStood) this.enter('shedding', now + LIMITS.shedCalmMs);
-    else if (now < this.endsAt) return;
+    else if (now < this.endsAt && !hasRecovered) return;
     else if (this.name === 'shedding') this.enter('easing', now + this.patienceMs);
     else this.enter(isQueueing ? 'queueing' : 'calm', now);
   }
@@ -44,14 +55,16 @@ export class LoadState {
 
   /**
    * Whether a long queue has failed to halve in time. If callers limit their open requests, their backlog grows in
-   * the clients, and the queue here never gets long or old enough to be shed.
+   * the clients, and the queue here never gets long or old enough to be shed. An outage's backlog only has to shrink.
    */
   private hasStood(ops: number, now: number): boolean {
-    const queue = (this.longQueue = ops === 0 ? undefined : (this.longQueue ?? { since: now, peakOps: 0 }));
+    const queue = (this.longQueue =
+      ops === 0 ? undefined : (this.longQueue ?? { since: now, firstOps: ops, peakOps: 0 }));
     if (queue === undefined) return false;
     queue.peakOps = Math.max(queue.peakOps, ops);
-    if (now - queue.since < (this.name === 'easing' ? LIMITS.shedAgainMs : this.patienceMs)) return false;
+    if (now - queue.since < (this.name === 'easing' ? LIMITS.shedAgainMs : this.usualPatienceMs))
+      return false;
     this.longQueue = undefined;
-    return ops > queue.peakOps / 2;
+    return ops > (this.name === 'recovering' ? queue.firstOps : queue.peakOps / 2);
   }
 }

@@ -4,7 +4,7 @@
  *   calm ◄──► queueing ── a request waits too long, too many wait, ──► shedding ◄─────────┐
  *    ▲ ▲                  or a long queue doesn't shrink                  │ nothing shed   │ as from queueing,
  *    │ └──────────────────────────── 4 s ─────────────────────────── easing ──────────────┘ but sooner
- *    └── 16 s ── recovering ◄── a destination is back ── outage ◄── all are down, in any state
+ *    └─ 4–16 s ─ recovering ◄── a destination is back ── outage ◄── all are down, in any state
  *
  * New work waits for up to 4 s, or 7 s in `outage` and `recovering`. In `shedding` little of it waits, for 0.1 s, and
  * ops for a full destination are rejected one by one, so that a slow shard delays no other. load-state.ts has the times.
