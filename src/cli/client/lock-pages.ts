@@ -44,7 +44,9 @@ export async function* lockPages(
   do {
     const page: Page = await attempt(read, cursor === undefined).catch((error: unknown) => {
       const isUnknown = error instanceof HoldfastError && error.code === 'bad_request';
-      throw isUnknown && error.message.includes('sessionOwners') ? serverTooOld('listing locks') : error;
+      throw isUnknown && error.message.includes('sessionOwners')
+        ? serverTooOld('listing locks')
+        : (cluster.doubt ?? error);
     });
     yield page.locks;
     cursor = page.nextCursor ?? undefined;
