@@ -39,6 +39,8 @@ def check_celery(zone: str, start: datetime) -> None:
     from celery.beat import Scheduler
 
     code = RECIPE.replace("Europe/Berlin", zone).replace('once("report"', f'once("celery/{zone}"')
+    # A shared task would also be registered with the apps of the later zones.
+    code = code.replace("@app.task(", "@app.task(shared=False, ")
     recipe = load(code.replace("redis://127.0.0.1:6379", "memory://"))
     app = recipe["app"]
     app.conf.update(task_always_eager=True, task_eager_propagates=True, result_expires=None)
