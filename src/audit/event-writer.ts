@@ -248,10 +248,12 @@ export class EventWriter implements CurrentEvent {
       this.writeText(BEFORE.by, bytes, byAt, byLength);
       this.by = this.principals.get(view, byAt, byLength);
     }
+    const isFiring = kind === TrailKind.firing;
     if (reasonLength > 0)
-      this.writeText(kind === TrailKind.firing ? BEFORE.firing : BEFORE.why, bytes, reasonAt, reasonLength);
+      this.writeText(isFiring ? BEFORE.firing : BEFORE.why, bytes, reasonAt, reasonLength);
     if (record.attempts > 0) out.ascii(`,"attempts":${record.attempts}`);
-    if (record.why !== TrailWhy.none) out.ascii(`,"why":"${WHYS[record.why]}"`);
+    if (record.why !== TrailWhy.none && (isFiring || reasonLength === 0))
+      out.ascii(`,"why":"${WHYS[record.why]}"`);
     if (record.heldMs >= 0) this.writeNumber(Field.held, BEFORE.heldMs, record.heldMs);
     this.end();
   }
