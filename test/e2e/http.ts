@@ -92,6 +92,10 @@ export function lockPath(name: string): string {
   return `/v1/locks/${encodeURIComponent(name)}`;
 }
 
+export function jobPath(name: string): string {
+  return `/v1/jobs/${encodeURIComponent(name)}`;
+}
+
 function parsed(content: string): unknown {
   try {
     return content === '' ? undefined : JSON.parse(content);

@@ -6,6 +6,7 @@ import { type Command, InvalidArgumentError, Option } from 'commander';
 import { CommandError, Exit } from '../exit.ts';
 import { choice, integer } from '../flag-values.ts';
 import type { AcquireFlags, RenewFlags } from './claims.ts';
+import type { SkipFlags } from './jobs.ts';
 import type { RunFlags } from './run/run.ts';
 import type { ServiceFlags } from './service.ts';
 import type { RestoredFlags, ShardsFlags } from './shards.ts';
@@ -32,6 +33,7 @@ export function addClientCommands(program: Command): void {
   addWatchAndVerify(program);
   addTop(program);
   addForceRelease(program);
+  addJobs(program);
   addShards(program);
   addWait(program);
   addCompletion(program);
@@ -237,6 +239,49 @@ holdfast force-release --owner billing-7 --yes --reason "leaked locks"`,
     );
 }
 
+function addJobs(program: Command): void {
+  const group = program.command('jobs').description('show and correct the firings of scheduled jobs');
+  const load = () => import('./jobs.ts');
+  clientCommand(
+    group,
+    'ls [prefix]',
+    'list the jobs, each with its last firing',
+    'holdfast jobs ls\nholdfast jobs ls billing- --json',
+  ).action((prefix: string | undefined, flags: ServiceFlags) =>
+    respond(flags, async () => (await load()).ls(prefix, flags)),
+  );
+  clientCommand(
+    group,
+    'show <name>',
+    'show the firings of a job, newest first',
+    'holdfast jobs show nightly',
+  ).action((name: string, flags: ServiceFlags) =>
+    respond(flags, async () => (await load()).show(name, flags)),
+  );
+  clientCommand(
+    group,
+    'reset <name> <key>',
+    'delete the record of a firing, so that it can run again (admin only)',
+    'holdfast jobs reset nightly 2027-01-31',
+  ).action((name: string, key: string, flags: ServiceFlags) =>
+    respond(flags, async () => (await load()).reset(name, key, flags)),
+  );
+  clientCommand(
+    group,
+    'skip <name> <key>',
+    'mark a firing as done, so that nobody runs it (admin only)',
+    'holdfast jobs skip nightly 2027-01-31',
+  )
+    .option(
+      '--keep <duration>',
+      'how long to remember it (default: 24h, and the last 100 firings)',
+      duration(TTL_MS_MIN, TTL_MS_MAX),
+    )
+    .action((name: string, key: string, flags: SkipFlags) =>
+      respond(flags, async () => (await load()).skip(name, key, flags)),
+    );
+}
+
 function addCompletion(program: Command): void {
   program
     .command(`${COMPLETION} <shell>`)
@@ -394,7 +439,7 @@ function addRun(program: Command): void {
     `
 holdfast run deploy -- ./deploy.sh
 holdfast run --wait 0 reindex -- node reindex.js    # exit code 75 if the lock is held
-holdfast run nightly --once "$(date -u +%F)" -- ./backup.sh   # once a day, on one of many machines
+holdfast run nightly --once "$(date +%F)" -- ./backup.sh   # once a day, on one of many machines
 holdfast run mail-api --limit 3 -- ./send-mails.sh  # at most three at a time`,
   )
     .addOption(ttlOption(TTL_TEXT))
@@ -419,7 +464,7 @@ holdfast run mail-api --limit 3 -- ./send-mails.sh  # at most three at a time`,
     )
     .option(
       '--keep <duration>',
-      'if the command succeeds, keep the lock for this long; with --once, remember the success instead (default: 24h)',
+      'if the command succeeds, keep the lock for this long; with --once, remember the success instead (default: 24h, and the last 100 firings)',
       duration(TTL_MS_MIN, TTL_MS_MAX),
     )
     .option(

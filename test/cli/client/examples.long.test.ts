@@ -55,8 +55,8 @@ const matching = (pattern: RegExp): string[] => EXAMPLES.filter((example) => pat
 const LOCKING = matching(/holdfast (run|acquire) /);
 const WITH_TOKEN = matching(/^holdfast (renew|release|verify)\b/);
 const READING = matching(/^holdfast (get|ls|top|watch|wait|force-release)\b/);
-/** These examples acquire no lock. The tests of shards and completion run them against a server. */
-const OTHERS = matching(/holdfast (shards|completion) /);
+/** These examples acquire no lock. The tests of jobs, shards and completion run them against a server. */
+const OTHERS = matching(/holdfast (jobs|shards|completion) /);
 
 let count = 0;
 

@@ -26,14 +26,20 @@ const server = createServer((request, response) => {
 beforeAll(() => once(server.listen(0, '127.0.0.1'), 'listening').then(() => {}));
 afterAll(() => void server.close());
 
-it.concurrent.each(['wait', 'ls', 'top', 'shards status'])(
-  '%s says that the server is too old',
-  async (command) => {
-    const HOLDFAST_URL = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
-    const { code, stderr } = await holdfast([...command.split(' '), '--json'], folder, {
-      HOLDFAST_URL,
-    });
-    expect(code).toBe(69);
-    expect(stderr).toMatch(/server_too_old.*the server is too old for .*: upgrade it to 0\.\d+\.0 or later/);
-  },
-);
+it.concurrent.each([
+  'wait',
+  'ls',
+  'top',
+  'shards status',
+  'jobs ls',
+  'jobs show a',
+  'jobs reset a b',
+  'jobs skip a b',
+])('%s says that the server is too old', async (command) => {
+  const HOLDFAST_URL = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const { code, stderr } = await holdfast([...command.split(' '), '--json'], folder, {
+    HOLDFAST_URL,
+  });
+  expect(code).toBe(69);
+  expect(stderr).toMatch(/server_too_old.*the server is too old for .*: upgrade it to 0\.\d+\.0 or later/);
+});

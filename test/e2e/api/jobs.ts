@@ -2,12 +2,10 @@ import { randomUUID } from 'node:crypto';
 import { expect, test } from 'vitest';
 import { until } from '../../../harness/patience.ts';
 import { JsonSocket } from '../../../harness/sockets.ts';
-import { type HttpClient, type HttpResponse, lockPath } from '../http.ts';
+import { type HttpClient, type HttpResponse, jobPath, lockPath } from '../http.ts';
 import type { Suite } from '../stores.ts';
 
 const TIME = expect.stringMatching(/^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$/) as string;
-
-const jobPath = (name: string): string => `/v1/jobs/${encodeURIComponent(name)}`;
 
 function finish(http: HttpClient, name: string, lockToken: string, outcome: string): Promise<HttpResponse> {
   const headers = { 'holdfast-lock-token': lockToken };

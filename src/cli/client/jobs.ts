@@ -1,0 +1,157 @@
+/** `holdfast jobs ls`, `show`, `reset` and `skip`. The client library has no calls for these routes. */
+import { badRequest, HoldfastError } from '../../client/errors.ts';
+import { Cluster } from '../../client/transport/dialing/cluster.ts';
+import { callHttp } from '../../client/transport/http.ts';
+import { changedPathMessage, wellFormed } from '../../client/transport/lock-path.ts';
+import { queryOf, readJson } from '../../client/transport/reading.ts';
+import { rejectionOf } from '../../client/transport/socket.ts';
+import { CommandError, Exit } from '../exit.ts';
+import type { Layout } from './fitting.ts';
+import { isTerminal, printHint, type Row, writeJson, writeTable } from './output.ts';
+import { withinRateLimit } from './rate-limit.ts';
+import { serversOf, serverTooOld, type Service, type ServiceFlags } from './service.ts';
+import { quoted, showDuration } from './text.ts';
+
+export interface SkipFlags extends ServiceFlags {
+  readonly keep?: number;
+}
+
+interface Firing {
+  readonly key: string;
+  readonly outcome: string;
+  readonly owner: string;
+  readonly startedAt: string;
+  readonly endedAt: string | null;
+  readonly attempts: number;
+}
+
+interface Page {
+  readonly nextCursor?: string;
+}
+
+interface JobsPage extends Page {
+  readonly jobs: readonly { readonly name: string; readonly last: Firing }[];
+}
+
+interface FiringsPage extends Page {
+  readonly name: string;
+  readonly firings: readonly Firing[];
+}
+
+const PAGE = 1_000;
+const TIMEOUT_MS = 10_000;
+const HEADER: Row = ['KEY', 'OUTCOME', 'OWNER', 'STARTED', 'TOOK', 'ATTEMPTS'];
+const LAYOUT: Layout = { text: ['NAME', 'KEY', 'OWNER'], optional: ['ATTEMPTS', 'TOOK', 'OWNER'] };
+
+export async function ls(prefix: string | undefined, flags: ServiceFlags): Promise<void> {
+  const jobs: JobsPage['jobs'][number][] = [];
+  for await (const page of new JobRoutes(flags).pages<JobsPage>('/v1/jobs', prefix)) jobs.push(...page.jobs);
+  if (flags.json) return writeJson({ jobs });
+  if (jobs.length === 0) return printHint('No job has a record.');
+  const rows = jobs
+    .sort((a, b) => (a.name < b.name ? -1 : 1))
+    .map(({ name, last }) => [name, ...rowOf(last)]);
+  writeTable({ header: ['NAME', ...HEADER], rows, layout: LAYOUT });
+}
+
+export async function show(name: string, flags: ServiceFlags): Promise<void> {
+  const firings: Firing[] = [];
+  const routes = new JobRoutes(flags);
+  for await (const page of routes.pages<FiringsPage>(pathOf(name)))
+    firings.push(...routes.firingsIn(page, name));
+  if (flags.json) writeJson({ name, firings });
+  else if (firings.length === 0) printHint(`${quoted(name)} has no records.`);
+  else writeTable({ header: HEADER, rows: firings.map(rowOf), layout: LAYOUT });
+}
+
+export async function reset(name: string, key: string, flags: ServiceFlags): Promise<void> {
+  const firing = `the firing ${quoted(key)} of ${quoted(name)}`;
+  await new JobRoutes(flags).change(name, 'reset', { key }).catch((error: unknown) => {
+    const code = error instanceof HoldfastError ? error.code : '';
+    if (code === 'not_found') throw new CommandError(Exit.usage, `${firing} has no record`, { cause: error });
+    if (code !== 'lock_held') throw error;
+    throw new CommandError(Exit.notAcquired, `${firing} is running`, { cause: error });
+  });
+  if (flags.json) writeJson({ name, key });
+  else if (isTerminal()) process.stdout.write(`The firing ${quoted(key)} can run again.\n`);
+}
+
+export async function skip(name: string, key: string, flags: SkipFlags): Promise<void> {
+  await new JobRoutes(flags).change(name, 'skip', { key, keepMs: flags.keep });
+  if (flags.json) writeJson({ name, key });
+  else if (isTerminal()) process.stdout.write(`The firing ${quoted(key)} is marked as done.\n`);
+}
+
+function rowOf({ key, outcome, owner, startedAt, endedAt, attempts }: Firing): Row {
+  const hasRun = endedAt !== null && attempts > 0;
+  const took = hasRun ? showDuration(Date.parse(endedAt) - Date.parse(startedAt)) : '';
+  return [key, outcome, owner, startedAt, took, String(attempts)];
+}
+
+function pathOf(name: string): string {
+  // A URL with such a name is that of another route.
+  if (/^\.{0,2}$/.test(name)) throw badRequest(`${quoted(name)} is not a valid name`);
+  return `/v1/jobs/${encodeURIComponent(wellFormed(name))}`;
+}
+
+/** The requests of one command. They all go to one cluster, even if the addresses lead to several. */
+class JobRoutes {
+  private readonly servers: readonly Service[];
+  private readonly cluster: Cluster;
+  /** The server that has responded last. */
+  private server: Service;
+
+  constructor(flags: ServiceFlags) {
+    this.servers = serversOf(flags);
+    [this.server] = this.servers;
+    const urls = this.servers.map(({ url }) => url);
+    this.cluster = new Cluster({ now: () => performance.now() }, urls, this.server.clusterId);
+  }
+
+  async *pages<T extends Page>(path: string, prefix?: string): AsyncGenerator<T> {
+    let cursor: string | undefined;
+    do {
+      const page: T = await this.read(`${path}?${queryOf({ prefix, limit: PAGE, cursor })}`);
+      yield page;
+      cursor = page.nextCursor;
+    } while (cursor !== undefined);
+  }
+
+  /** @throws HoldfastError if the page is about another job */
+  firingsIn(page: FiringsPage, name: string): readonly Firing[] {
+    if (page.name !== name) throw badRequest(changedPathMessage(this.server.url, name));
+    return page.firings;
+  }
+
+  /**
+   * Reads the job first. That finds a server that responds, has these routes and sees the right name, so the change
+   * is sent only once: a late copy of a reset could delete the success of the next attempt.
+   */
+  async change(name: string, action: 'reset' | 'skip', body: object): Promise<void> {
+    const path = pathOf(name);
+    this.firingsIn(await this.read(`${path}?limit=1`), name);
+    const { server } = this;
+    await withinRateLimit(async () => {
+      const { status, text } = await callHttp(server, `${path}/${action}`, {
+        method: 'POST',
+        headers: { 'content-type': 'application/json' },
+        body: JSON.stringify(body),
+        signal: AbortSignal.timeout(TIMEOUT_MS),
+      });
+      if (status !== 204) throw rejectionOf(server.url, status, text);
+    });
+  }
+
+  private read<T>(path: string): Promise<T> {
+    const read = (): Promise<T> =>
+      readJson(this.servers, path, TIMEOUT_MS, undefined, (url, report) => {
+        const mismatch = this.cluster.join(url, report);
+        if (mismatch === undefined) this.server = this.servers.find((one) => one.url === url)!;
+        return mismatch;
+      });
+    return withinRateLimit(read).catch((error: unknown) => {
+      const isUnknown = error instanceof HoldfastError && error.code === 'not_found';
+      throw isUnknown ? serverTooOld('holdfast jobs', '0.12.0') : error;
+    });
+  }
+}

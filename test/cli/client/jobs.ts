@@ -1,0 +1,78 @@
+import { readFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describe, expect, it } from 'vitest';
+import { ROOT } from '../../../harness/servers/holdfast.ts';
+import { useServer } from '../../client/live/server.ts';
+import { succeed } from '../../e2e/api/jobs.ts';
+import { HttpClient, jobPath } from '../../e2e/http.ts';
+import { holdfast, type Ran } from '../command.ts';
+import { useWorkspaces } from './workspace.ts';
+
+const live = useServer();
+const newWorkspace = useWorkspaces(live);
+
+const http = (): HttpClient => new HttpClient(live.server.url);
+const jobs = (...args: string[]): Promise<Ran> =>
+  holdfast(['jobs', ...args], tmpdir(), { HOLDFAST_URL: live.server.url });
+const codeOf = async (name: string, firing: string): Promise<string | undefined> =>
+  (await http().acquire(name, { firing })).body.code;
+
+describe('holdfast jobs', () => {
+  it('prints the documents of the API, or a row for each firing', async () => {
+    const name = 'shown/bericht ü';
+    await succeed(http(), [[name, 'mon\u202e']]);
+    await http().acquire(name, { firing: 'tue', owner: 'web-1' });
+    const documentOf = async (path: string): Promise<unknown> => (await http().call('GET', path)).body;
+    expect(JSON.parse((await jobs('show', name, '--json')).stdout)).toEqual(await documentOf(jobPath(name)));
+    expect(JSON.parse((await jobs('ls', 'shown/', '--json')).stdout)).toEqual(
+      await documentOf('/v1/jobs?prefix=shown/'),
+    );
+    expect((await jobs('ls', 'shown/')).stdout).toMatch(
+      /^shown\/bericht ü\ttue\trunning\tweb-1\t\S+Z\t\t1\n$/,
+    );
+    expect((await jobs('show', name)).stdout).toMatch(/^tue\t.*\nmon\\u202e\tsucceeded\t\t\S+Z\t\S+s\t1\n$/);
+  });
+
+  it('reads all pages', async () => {
+    for (let from = 0; from < 1_200; from += 400) {
+      const keys = Array.from({ length: 400 }, (_, i) => String(from + i));
+      await succeed(
+        http(),
+        keys.map((key) => ['long history', key]),
+      );
+    }
+    expect((await jobs('show', 'long history')).stdout.match(/\n/g)).toHaveLength(1_200);
+  });
+
+  it('skips and resets a firing, and says why it cannot', async () => {
+    const names = ['--', '-migrate', 'v7'];
+    expect(await jobs('reset', ...names)).toMatchObject({
+      code: 64,
+      stderr: 'holdfast: the firing "v7" of "-migrate" has no record\n',
+    });
+    expect(await jobs('skip', ...names)).toMatchObject({ code: 0, stdout: '', stderr: '' });
+    expect(await codeOf('-migrate', 'v7')).toBe('already_succeeded');
+    expect(await jobs('reset', ...names)).toMatchObject({ code: 0 });
+    expect(await codeOf('-migrate', 'v7')).toBeUndefined();
+    expect(await jobs('reset', ...names)).toMatchObject({
+      code: 75,
+      stderr: expect.stringContaining('is running'),
+    });
+    expect(await jobs('show', '..')).toMatchObject({ code: 64 });
+  });
+
+  it("carries the markers of 0.11.0 over, with the changelog's command", async () => {
+    const [, line] = /`(holdfast ls \|.*jobs skip.*?)`/.exec(
+      readFileSync(join(ROOT, 'CHANGELOG.md'), 'utf8'),
+    )!;
+    const firings = [
+      ['carried', '2027-01-31'],
+      ['-a "b" \\ $c *', " 03:00 ü #once='x' "],
+    ];
+    for (const [name, key] of firings) await http().acquire(`${name}#once=${key}`, { ttlMs: 86_400_000 });
+    const shell = newWorkspace().start('sh', ['-c', line]);
+    expect([(await shell.exited).code, shell.stderr]).toEqual([0, '']);
+    for (const [name, key] of firings) expect(await codeOf(name, key)).toBe('already_succeeded');
+  });
+});
