@@ -143,7 +143,10 @@ function releaseFiring(
   out.status = 204;
   out.heldMs = 0;
   if (row === 0) {
-    if (!reportLate(decision, op, reported)) return out.reject('not_held');
+    if (!reportLate(decision, op, reported)) {
+      releaseUnknown(decision, 0, op);
+      return out.reject('not_held');
+    }
   } else if (slot.jobs?.claimed.has(slot.fencingToken(row))) {
     out.heldMs = heldFor(slot, row, now);
     endFiring(decision, row, reported);

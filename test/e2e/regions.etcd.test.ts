@@ -15,6 +15,7 @@ import {
   temporaryFolder,
   type HoldfastServer,
 } from '../../harness/servers/holdfast.ts';
+import { succeed } from './api/jobs.ts';
 import { HttpClient } from './http.ts';
 import { until } from '../../harness/patience.ts';
 
@@ -154,7 +155,22 @@ describe.skipIf(etcdMissing)('three regions', () => {
       detail: expect.stringContaining('"order-7"'),
     });
     expect((await http.batch([{ op: 'acquire', name }])).body.results[0].status).toBe(400);
+    expect((await http.call('POST', `/v1/jobs/${name}/skip`, { body: { key: 'k' } })).status).toBe(400);
     expect((await http.renew(name, crypto.randomUUID())).body.code).toBe('not_held');
+  });
+
+  test('a firing is recorded in the place of its job, and a listing has the jobs of all places', async () => {
+    const { http } = sites['us-east'];
+    await succeed(http, [
+      ['report', 'mon'],
+      ['@eu-west:report', 'tue'],
+    ]);
+    const { jobs } = (await http.call('GET', '/v1/jobs')).body;
+    expect(jobs).toMatchObject([
+      { name: 'report', last: { key: 'mon' } },
+      { name: '@eu-west:report', last: { key: 'tue' } },
+    ]);
+    expect((await http.call('GET', '/v1/jobs/@mars:report')).status).toBe(400);
   });
 
   test('an unknown place is rejected, and a listing has the locks of all places', async () => {

@@ -43,6 +43,12 @@ describe('a firing', () => {
     expect(rig.end('b', 'failed', { principal: 'web' }).code).toBe('not_held');
   });
 
+  test('is not granted if a release with an outcome has overtaken its acquire', () => {
+    const rig = new JobsRig();
+    expect(rig.end('a', 'failed').code).toBe('not_held');
+    expect(rig.start('a', 'mon').code).toBe('not_held');
+  });
+
   test('is part of what a retry must repeat, and an ordinary claim has no outcome', () => {
     const rig = new JobsRig();
     rig.start('a', 'mon');

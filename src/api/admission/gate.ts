@@ -6,7 +6,7 @@
  *      … a frame or batch may wait for its verdict (overload/)
  *      … the transport parses the request, and rejects it if it is malformed
  *   2  rights    the key doesn't allow this op or name     forbidden
- *      name      an acquire spells out the first place     bad_request
+ *      name      a new name spells out the first place     bad_request
  *   3  stall     it may have waited during a stall         overloaded          except releases
  *   4  stop      the process stops, or is cut off          draining, or shard_unavailable (restrictions.ts)
  *   5  overload  its workers are too far behind            overloaded          except upkeep
@@ -114,7 +114,7 @@ export class Gate {
   rejectionOf(op: Op, arrival: Arrival): Rejection | undefined {
     const { identity, restriction } = arrival;
     if (!identity.permits(op)) return { code: 'forbidden', detail: identity.reject(op) };
-    if (this.places !== undefined && op.kind === Kind.acquire) {
+    if (this.places !== undefined && (op.kind === Kind.acquire || op.kind === Kind.jobSkip)) {
       const detail = this.places.checkAcquired(
         op.bytes,
         op.keyAt + op.namespaceLength,

@@ -6,6 +6,8 @@ import { type HoldfastServer, startHoldfast, spawnHoldfast } from '../../../harn
 import { holdfast, type Ran } from '../command.ts';
 import { acquireAll, expectRestored, statusesOf, underLoad, verifiedFiles } from './locks.ts';
 import { until } from '../../../harness/patience.ts';
+import { succeed } from '../../e2e/api/jobs.ts';
+import { HttpClient } from '../../e2e/http.ts';
 import { useFolder } from '../../folder.ts';
 import { prepareTwoShards } from '../../two-shards.ts';
 
@@ -41,6 +43,7 @@ it('explains what it needs, and leaves no folder behind', async () => {
 
 it('copies a serving folder; the copy grants nothing until it is accepted, and then higher tokens', async () => {
   expect(statusesOf(await acquireAll(server, 'kept'))).toEqual([201]);
+  await succeed(new HttpClient(server.url), [['report', 'mon']]);
   const [ran, granted] = await underLoad(server, 'load', () => shards('backup live --data data --json'));
   expect(ran).toMatchObject({ code: 0, stderr: '' });
   expect(granted.length).toBeGreaterThan(0);
@@ -61,6 +64,8 @@ it('copies a serving folder; the copy grants nothing until it is accepted, and t
   for (const name of ['s0', 's1'])
     expect((await shards(`restored ${name} --longest-ttl 1s --url ${server.url}`)).code).toBe(0);
   await expectRestored(server, lost);
+  const again = await new HttpClient(server.url).acquire('report', { firing: 'mon' });
+  expect(again.body.code).toBe('already_succeeded');
 });
 
 it('follows the applied plan to a shard that the settings lack, also while the service is stopped', async () => {

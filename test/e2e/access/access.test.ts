@@ -15,7 +15,7 @@ import type { Right } from '../../../src/platform/config/access/rights.ts';
 import { PROVISION_MS } from '../../../harness/servers/etcd.ts';
 import { startHoldfast, type HoldfastServer } from '../../../harness/servers/holdfast.ts';
 import { OPERATIONS } from '../api-document.ts';
-import { HttpClient, lockPath } from '../http.ts';
+import { HttpClient, jobPath, lockPath } from '../http.ts';
 import { BinarySocket, JsonSocket } from '../../../harness/sockets.ts';
 import { until } from '../../../harness/patience.ts';
 import { useFolder } from '../../folder.ts';
@@ -117,6 +117,7 @@ describe('callers with all combinations of namespaces, prefixes and rights', () 
       apiKey: admins[0].key,
     });
     for (const { namespace, name, mark } of locks) {
+      await adminOf(namespace).call('POST', `${jobPath(name)}/skip`, { body: { key: 'done' } });
       const taken = await adminOf(namespace).acquire(name, {
         owner: mark,
         metadata: { mark },
@@ -130,7 +131,7 @@ describe('callers with all combinations of namespaces, prefixes and rights', () 
     for (const { namespace, name } of locks) await adminOf(namespace).acquire(name);
     const events = async () =>
       (await adminOf('nn').call('GET', `/v1/audit?principal=${principalOf('nn')}`)).body.events;
-    await until(async () => expect(await events()).toHaveLength(BEGINNINGS.length), { timeout: 60_000 });
+    await until(async () => expect(await events()).toHaveLength(2 * BEGINNINGS.length), { timeout: 60_000 });
   }, PROVISION_MS);
 
   afterAll(() => server?.kill());
@@ -294,12 +295,20 @@ describe('callers with all combinations of namespaces, prefixes and rights', () 
     'GET /v1/locks/{name}': ['see', '?waiters=true'],
     'POST /v1/locks/{name}/verify': ['see', { fencingToken: 1 }],
     'POST /v1/locks/{name}/downgrade': ['take'],
+    'POST /v1/locks/{name}/adopt': ['take', { newLockToken: TOKEN.replace('1', '0') }],
     'GET /v1/locks/{name}/history': ['see'],
     'GET /v1/locks': ['see'],
+    'GET /v1/jobs': ['see'],
+    'GET /v1/jobs/{name}': ['see'],
+    'POST /v1/jobs/{name}/reset': ['force', { key: 'unknown' }],
+    'POST /v1/jobs/{name}/skip': ['force', { key: 'done' }],
     'GET /v1/top': ['see', '?by=held'],
     'GET /v1/top/history': ['see', '?by=rate'],
     'POST /v1/batch': ['anything', { ops: locks.map(({ name }) => ({ op: 'get', name })) }],
     'POST /v1/sessions': ['take', {}],
+    'PUT /v1/sessions': ['take'],
+    'DELETE /v1/sessions': ['take'],
+    'GET /v1/sessions': ['take'],
     'PUT /v1/sessions/{id}': ['take'],
     'DELETE /v1/sessions/{id}': ['take'],
     'GET /v1/sessions/{id}': ['take'],
@@ -337,7 +346,7 @@ describe('callers with all combinations of namespaces, prefixes and rights', () 
       expect(withoutKey.status).toBe(['/healthz', '/readyz'].includes(path) ? 200 : 401);
       const property = fc.asyncProperty(anyone, someNames, async (caller, [name]) => {
         const body = typeof more === 'string' ? undefined : more;
-        const headers = { 'holdfast-lock-token': TOKEN };
+        const headers = { 'holdfast-lock-token': TOKEN, 'holdfast-session-id': TOKEN };
         const response = await new HttpClient(server.url, caller.key).call(
           method,
           targetOf(caller.namespace, name),
@@ -347,6 +356,8 @@ describe('callers with all combinations of namespaces, prefixes and rights', () 
         expect(response.status === FORBIDDEN).toBe(
           !(hasName ? isAllowed(caller, what, name) : may[what](caller)),
         );
+        // Operators monitor the jobs of all namespaces.
+        if (path === '/metrics' && may.operate(caller)) return;
         expect(leaks(caller, JSON.stringify(response.body) ?? '', hasName ? [name] : [])).toEqual([]);
       });
       await fc.assert(property, { numRuns: 60 });
@@ -369,7 +380,8 @@ describe('callers with all combinations of namespaces, prefixes and rights', () 
       const own = locks.filter(
         ({ namespace, name }) => namespace === caller.namespace && hasPrefix(caller, name),
       );
-      expect(names.sort()).toEqual(own.map(({ name }) => name).sort());
+      // A skip and a grant each.
+      expect(names.sort()).toEqual(own.flatMap(({ name }) => [name, name]).sort());
       const { keys } = (await client.call('GET', '/v1/caller')).body as { keys: { id: string }[] };
       const within = [...callers, ...admins].filter(
         ({ namespace, prefixes = [''] }) =>
@@ -392,35 +404,53 @@ describe('callers with all combinations of namespaces, prefixes and rights', () 
     );
   });
 
-  test('a listing has exactly the allowed names, and its cursors reveal no others', async () => {
-    await fc.assert(
-      fc.asyncProperty(
-        anyone,
-        fc.constantFrom(...BEGINNINGS),
-        fc.integer({ min: 1, max: 4 }),
-        async (caller, prefix, limit) => {
-          const client = new HttpClient(server.url, caller.key);
-          const names: string[] = [];
-          for (let cursor = ''; ;) {
-            const query = `limit=${limit}&prefix=${encodeURIComponent(prefix)}${cursor}`;
-            const { status, body } = await client.call('GET', `/v1/locks?${query}`);
-            if (status === FORBIDDEN) break;
-            expect(status).toBe(200);
-            const decoded = Buffer.from(body.nextCursor ?? '', 'base64url').toString('latin1');
-            expect(leaks(caller, JSON.stringify(body.locks) + decoded, [])).toEqual([]);
-            names.push(...body.locks.map(({ name }: { name: string }) => name));
-            if (body.nextCursor === undefined) break;
-            cursor = `&cursor=${body.nextCursor}`;
-          }
-          const expected = locks.filter(
-            ({ namespace, name }) =>
-              namespace === caller.namespace && name.startsWith(prefix) && isAllowed(caller, 'see', name),
-          );
-          expect(names.sort()).toEqual(expected.map(({ name }) => name).sort());
-        },
-      ),
-      { numRuns: 150 },
-    );
+  test.each(['locks', 'jobs'])(
+    'a listing of %s, and its cursors, have exactly the allowed names',
+    async (listed) => {
+      await fc.assert(
+        fc.asyncProperty(
+          anyone,
+          fc.constantFrom(...BEGINNINGS),
+          fc.integer({ min: 1, max: 4 }),
+          async (caller, prefix, limit) => {
+            const client = new HttpClient(server.url, caller.key);
+            const names: string[] = [];
+            for (let cursor = ''; ;) {
+              const query = `limit=${limit}&prefix=${encodeURIComponent(prefix)}${cursor}`;
+              const { status, body } = await client.call('GET', `/v1/${listed}?${query}`);
+              if (status === FORBIDDEN) break;
+              expect(status).toBe(200);
+              const decoded = Buffer.from(body.nextCursor ?? '', 'base64url').toString('latin1');
+              expect(leaks(caller, JSON.stringify(body[listed]) + decoded, [])).toEqual([]);
+              names.push(...body[listed].map(({ name }: { name: string }) => name));
+              if (body.nextCursor === undefined) break;
+              cursor = `&cursor=${body.nextCursor}`;
+            }
+            const expected = locks.filter(
+              ({ namespace, name }) =>
+                namespace === caller.namespace && name.startsWith(prefix) && isAllowed(caller, 'see', name),
+            );
+            expect(names.sort()).toEqual(expected.map(({ name }) => name).sort());
+          },
+        ),
+        { numRuns: 150 },
+      );
+    },
+  );
+
+  test('the metrics have the jobs that a caller may read, and all jobs for an operator', async () => {
+    for (const caller of callers.filter(may.inspect)) {
+      const expected = locks
+        .filter(
+          (lock) =>
+            may.operate(caller) || (lock.namespace === caller.namespace && hasPrefix(caller, lock.name)),
+        )
+        .map(({ namespace, name }) => `holdfast_job_failing{lock_namespace="${namespace}",name="${name}"} 0`);
+      await until(async () => {
+        const text: string = (await new HttpClient(server.url, caller.key).call('GET', '/metrics')).body;
+        expect([...(text.match(/^holdfast_job_failing.*/gm) ?? [])].sort()).toEqual(expected.sort());
+      });
+    }
   });
 
   test('watches reveal only allowed names', async () => {

@@ -1,7 +1,9 @@
 /** What a worker does with the records of firings over time, in virtual time. */
 import { describe, expect, test } from 'vitest';
+import { systemClock } from '../../../src/platform/clock.ts';
 import type { JobsReport } from '../../../src/platform/metrics/job-samples.ts';
 import { UpgradeGate } from '../../../src/platform/upgrade-gate.ts';
+import { ShardJobRoom } from '../../../src/worker/ops/jobs/job-room.ts';
 import { alone, entries, loseNext, SLOT } from '../attached-clients-rig.ts';
 import { acquire, type RigWorker, SLOTS, WorkerRig } from '../rig.ts';
 import type { WorkerOp } from '../words.ts';
@@ -176,6 +178,13 @@ describe('with 1 MiB of room', () => {
     expect(await isKnown(a, 'mon')).toBe(true);
     rig.check();
   });
+});
+
+test("the room stays within a worker's heap, however much memory the machine has", () => {
+  const dependencies = { memory: { limitBytes: 2 ** 40, residentBytes: () => 0 } };
+  const shards = [{ jobRoom: { memoryBytes: 512 * MIB } }];
+  const host = { clock: systemClock, workers: 1, dependencies, shards };
+  expect(new ShardJobRoom(host, { shareBytes: Infinity }).fullness()).toBe(1);
 });
 
 test('a job is reported as failing until an attempt succeeds', async () => {

@@ -43,7 +43,7 @@ function reasonOfKind(kind: number): Reason {
 }
 
 function reasonOfFlags(kind: number, flags: number): Reason {
-  if (kind !== Kind.acquire) return Reason.other_op;
+  if (kind !== Kind.acquire || flags & OpFlag.firing) return Reason.other_op;
   if (flags & KindFlag.newStub.bit) return Reason.session;
   return flags & KindFlag.keyed.bit ? Reason.idempotency_key : Reason.retry;
 }
