@@ -21,6 +21,7 @@ export const SCENARIOS = {
     'the four clients, and Redis libraries',
   ],
   sessions: [new URL('../costs/api/sessions.js', import.meta.url), 'the CPU time of locks in sessions'],
+  jobs: [new URL('../costs/api/jobs.js', import.meta.url), 'job calls and listings as the records grow'],
   scale: [new URL('../costs/scale/main.js', import.meta.url), 'latency and CPU time as one setting grows'],
   processes: [new URL('../costs/cluster/processes.js', import.meta.url), 'the cost of forwarding'],
   growth: [
