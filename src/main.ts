@@ -54,6 +54,7 @@ import { JobMetrics } from './platform/metrics/jobs.ts';
 import { Metrics, type MetricsSources } from './platform/metrics/registry.ts';
 import { resourceUses } from './platform/metrics/space.ts';
 import { listeningUrl, newProcessIdentity, openPeersWarning } from './cluster/peers/own-identity.ts';
+import { derivedKeyOf } from './cluster/peers/handshake.ts';
 import { checkAdvertised } from './cluster/peers/probe.ts';
 import { webSocketTransport } from './cluster/peers/transport.ts';
 import { openReadCache } from './api/cache/open.ts';
@@ -156,6 +157,8 @@ export async function serve(settings: Settings, log: Log, failed: (error: Error)
     const { cluster, plan, upgrade } = await openShards(settings, shardsFile, outages, log, lock);
     if (notice !== undefined) log.info({}, notice);
     const list = new ShardList(plan, settings.region);
+    const peersWarning = upgrade.isFinal ? undefined : openPeersWarning(settings, list.isShared);
+    if (peersWarning !== undefined) log.warn({}, peersWarning);
     lock.setShards(plan.shards);
     const services = await startServices({ ...prepared, port, cluster, list, upgrade }, failed);
     const parts = { ...services, front: createFront(services) };
@@ -185,8 +188,6 @@ function prepare(settings: Settings, log: Log, failed: (error: Error) => void): 
   checkRole(settings.role, shardsFile.shards);
   const secrets = new ServerSecrets(settings, log);
   const auth = new Authenticator(secrets.callers, Date.now, log, settings.rates);
-  const peersWarning = openPeersWarning(settings, shardsFile.shards.some(isSharedShard));
-  if (peersWarning !== undefined) log.warn({}, peersWarning);
   if (settings.tracesProblem !== undefined) log.warn({}, `no traces are sent: ${settings.tracesProblem}`);
   checkProcessLimits(settings, shardsFile.shards, log);
   sizeThreadPool(settings.workers, shardsFile.shards);
@@ -314,6 +315,7 @@ function createCore(context: Context): FrontCore {
       get key() {
         return secrets.clusterKey;
       },
+      derived: { key: derivedKeyOf(cluster.secret), upgrade },
     }),
     follower: pool,
     workers: pool instanceof WorkerPool ? pool : undefined,
@@ -409,7 +411,7 @@ function metricsSources(services: Services, writers: readonly WorkerCounters[]):
 
 /** Resolves when the process is ready. After a failure, everything is stopped again. */
 async function start(parts: Parts): Promise<void> {
-  const { settings, cluster, front, core, pool, auth, list, secrets, listener, log } = parts;
+  const { settings, front, core, pool, auth, list, secrets, listener, log } = parts;
   try {
     front.serve();
     if (pool instanceof Gateway) startGateway(pool, parts);
@@ -425,7 +427,7 @@ async function start(parts: Parts): Promise<void> {
     await core.ready();
     beginWarmUp(systemClock);
     if (settings.role === 'owner' && settings.advertise !== undefined && list.isShared)
-      void checkAdvertised({ cluster: cluster.id, key: secrets.clusterKey }, core.settings.identity, log);
+      void checkAdvertised(core.settings.transport.identity, core.settings.identity, log);
   } catch (error) {
     await stopParts(parts);
     throw error;

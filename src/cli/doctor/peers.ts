@@ -3,6 +3,7 @@ import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer, get, type IncomingMessage } from 'node:http';
 import { hostname, networkInterfaces } from 'node:os';
+import { derivedKeyOf } from '../../cluster/peers/handshake.ts';
 import { newProcessIdentity } from '../../cluster/peers/own-identity.ts';
 import {
   ADVERTISE_FIX,
@@ -19,6 +20,7 @@ import { failureTimes } from '../../platform/failure-times.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { mergeProcesses, readProcesses, type RunningProcess } from '../../storage/slots/processes/running.ts';
 import type { ClusterRecord } from '../../storage/slots/records.ts';
+import { stageOf } from '../../storage/slots/upgrade.ts';
 import type { ShardStore } from '../../storage/store.ts';
 
 interface Probed extends Target {
@@ -55,6 +57,7 @@ async function checkLinks(
   const credentials = {
     cluster: cluster.id,
     key: settings.clusterKey,
+    derived: { key: derivedKeyOf(cluster.secret), upgrade: { isFinal: stageOf(cluster) === 'final' } },
   };
   let processes = await probeAll(stores, credentials);
   if (processes.some(({ failure }) => failure !== undefined && !isAboutKey(failure))) {

@@ -18,8 +18,9 @@
  *                            [certificate])
  *   certificate := length:u8 SHA-256 of the acceptor's certificate, if the link uses TLS
  *
- * Without a cluster key, both sides use an empty key and must have loopback addresses. The opener
- * authenticates first, because anyone can connect to the acceptor's port.
+ * Without a cluster key, both sides must have loopback addresses, and use a key that is derived from the
+ * shards' secret. The previous release uses an empty key instead, so that is valid until the upgrade is final.
+ * The opener authenticates first, because anyone can connect to the acceptor's port.
  *
  * With TLS, each side includes the acceptor's certificate, as it sees it, in its proof. A man in the
  * middle has to present a different certificate to the opener, and so cannot relay the proofs. The
@@ -29,7 +30,8 @@
  * In every version of the protocol the hello begins with kind and version.
  */
 import { Buffer } from 'node:buffer';
-import { createHmac, timingSafeEqual } from 'node:crypto';
+import { createHmac, hkdfSync, timingSafeEqual } from 'node:crypto';
+import type { UpgradeGate } from '../../platform/upgrade-gate.ts';
 
 /**
  * Incremented whenever the format or the meaning of frames changes. Only processes with the same
@@ -44,6 +46,21 @@ export interface PeerIdentity {
   readonly process: string;
   /** The key that all processes of a cluster share. Without it, only loopback addresses are trusted. */
   readonly key: Uint8Array | undefined;
+  /** Takes the place of a missing `key` once the upgrade is final. */
+  readonly derived?: { readonly key: Uint8Array; readonly upgrade: Pick<UpgradeGate, 'isFinal'> };
+}
+
+/** The secret also keys the HMACs of tokens, whose input clients choose. So HKDF keeps this key apart from them. */
+export function derivedKeyOf(secret: string): Uint8Array {
+  return new Uint8Array(hkdfSync('sha256', Buffer.from(secret, 'hex'), 'holdfast', 'peer key', MAC_BYTES));
+}
+
+/** The keys that this process accepts. It opens links with the first. */
+function keysOf({ key, derived }: PeerIdentity): Uint8Array[] {
+  if (key !== undefined) return [key];
+  if (derived === undefined) return [new Uint8Array(0)];
+  // The opener may have seen the upgrade become final a moment earlier.
+  return derived.upgrade.isFinal ? [derived.key] : [new Uint8Array(0), derived.key];
 }
 
 /** Fills `bytes` with cryptographically secure random values. */
@@ -111,6 +128,7 @@ export class Opener {
   /** The acceptor's clock when it wrote its welcome. */
   acceptorNow = 0;
   private readonly identity: PeerIdentity;
+  private readonly key: Uint8Array;
   private readonly acceptor: string;
   private readonly nonce = new Uint8Array(NONCE_BYTES);
   private certificate: Uint8Array | undefined;
@@ -119,6 +137,7 @@ export class Opener {
   /** @param acceptor id of the process to connect to */
   constructor(identity: PeerIdentity, acceptor: string, random: RandomBytes) {
     this.identity = identity;
+    [this.key] = keysOf(identity);
     this.acceptor = acceptor;
     random(this.nonce);
   }
@@ -136,14 +155,14 @@ export class Opener {
   message(bytes: Uint8Array): Step {
     if (this.parties === undefined) return this.onChallenge(bytes);
     if (bytes[0] !== WELCOME || bytes.length !== 1 + MAC_BYTES + 8) return UNEXPECTED;
-    if (!sameMac(bytes, this.identity.key, 'acceptor', this.parties)) return wrongProof(this.parties);
+    if (!sameMac(bytes, this.key, 'acceptor', this.parties)) return wrongProof(this.parties);
     this.acceptorNow = new DataView(bytes.buffer, bytes.byteOffset).getFloat64(1 + MAC_BYTES, true);
     return Number.isFinite(this.acceptorNow) ? { kind: 'done', send: undefined } : UNEXPECTED;
   }
 
   private onChallenge(bytes: Uint8Array): Step {
     if (bytes[0] !== CHALLENGE || bytes.length !== 1 + NONCE_BYTES) return UNEXPECTED;
-    const { cluster, process, key } = this.identity;
+    const { cluster, process } = this.identity;
     const parties = {
       cluster,
       opener: process,
@@ -153,7 +172,7 @@ export class Opener {
       certificate: this.certificate,
     };
     this.parties = parties;
-    return { kind: 'send', send: Buffer.concat([Uint8Array.of(PROOF), macOf(key, 'opener', parties)]) };
+    return { kind: 'send', send: Buffer.concat([Uint8Array.of(PROOF), macOf(this.key, 'opener', parties)]) };
   }
 }
 
@@ -175,13 +194,14 @@ export class Acceptor {
 
   /** @param now the time on this process's clock */
   message(bytes: Uint8Array, now: number): Step {
-    if (this.parties === undefined) return this.onHello(bytes);
+    const { parties } = this;
+    if (parties === undefined) return this.onHello(bytes);
     if (bytes[0] !== PROOF || bytes.length !== 1 + MAC_BYTES) return UNEXPECTED;
-    const { key } = this.identity;
-    if (!sameMac(bytes, key, 'opener', this.parties)) return wrongProof(this.parties);
+    const key = keysOf(this.identity).find((one) => sameMac(bytes, one, 'opener', parties));
+    if (key === undefined) return wrongProof(parties);
     const clock = Buffer.alloc(8);
     clock.writeDoubleLE(now);
-    const send = Buffer.concat([Uint8Array.of(WELCOME), macOf(key, 'acceptor', this.parties), clock]);
+    const send = Buffer.concat([Uint8Array.of(WELCOME), macOf(key, 'acceptor', parties), clock]);
     return { kind: 'done', send };
   }
 
@@ -232,8 +252,8 @@ function wrongProof({ certificate }: Parties): Step {
  * All parts have a fixed length or begin with their length, so that different parts never give the same
  * bytes.
  */
-function macOf(key: Uint8Array | undefined, role: 'opener' | 'acceptor', parties: Parties): Buffer {
-  const mac = createHmac('sha256', key ?? new Uint8Array(0));
+function macOf(key: Uint8Array, role: 'opener' | 'acceptor', parties: Parties): Buffer {
+  const mac = createHmac('sha256', key);
   mac.update(lengthPrefixed(`holdfast peer ${PEER_PROTOCOL} ${role}`));
   mac.update(parties.openerNonce).update(parties.acceptorNonce);
   for (const text of [parties.cluster, parties.opener, parties.acceptor]) mac.update(lengthPrefixed(text));
@@ -244,7 +264,7 @@ function macOf(key: Uint8Array | undefined, role: 'opener' | 'acceptor', parties
 
 function sameMac(
   message: Uint8Array,
-  key: Uint8Array | undefined,
+  key: Uint8Array,
   role: 'opener' | 'acceptor',
   parties: Parties,
 ): boolean {

@@ -33,8 +33,8 @@ export function listeningUrl({ host, tls }: Settings, port: number): string {
 }
 
 /**
- * Returns a warning if clients need API keys but peers need no key. Forwarded requests are not
- * authorised again, so a client that poses as a peer would bypass the API keys.
+ * Returns a warning for the time until the upgrade is final, if clients need API keys but peers need no key.
+ * Forwarded requests are not authorised again, so a client that poses as a peer would bypass the API keys.
  *
  * @param hasSharedShards false if no other process can join the cluster
  */
@@ -43,7 +43,7 @@ export function openPeersWarning(
   hasSharedShards: boolean,
 ): string | undefined {
   if (keys === undefined || clusterKey !== undefined || !hasSharedShards) return undefined;
-  return 'keys without cluster-key: anyone who connects from a loopback address can pose as another process';
+  return 'keys without cluster-key: until the upgrade is final, anyone who connects from a loopback address can pose as another process';
 }
 
 /** Peers can't connect to a wildcard address, so the loopback address replaces it. */

@@ -86,7 +86,7 @@ export interface Settings extends FoundTraces {
   readonly stopTimeoutMs: number;
   /** HOST:PORT at which other processes reach this one. Defaults to the listening address. */
   readonly advertise: string | undefined;
-  /** The secret shared by the processes of a cluster. Without one, they trust loopback addresses. */
+  /** The secret shared by the processes of a cluster. Without one, they link only over loopback. */
   readonly clusterKey: Uint8Array | undefined;
   readonly clusterKeyFile?: string | undefined;
   /** TLS is off if this is undefined. */
@@ -410,7 +410,7 @@ const TABLE: readonly Setting[] = [
     '<file>',
     text('the path of a file with a secret'),
     'file with the secret shared by the processes of a cluster',
-    'none: only loopback addresses are trusted',
+    'none: only processes on loopback addresses that can read the shards',
     { isPath: true },
   ),
   setting(

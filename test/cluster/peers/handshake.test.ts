@@ -1,7 +1,13 @@
 import { Buffer } from 'node:buffer';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { Acceptor, Opener, type PeerIdentity, type Step } from '../../../src/cluster/peers/handshake.ts';
+import {
+  Acceptor,
+  derivedKeyOf,
+  Opener,
+  type PeerIdentity,
+  type Step,
+} from '../../../src/cluster/peers/handshake.ts';
 import { KEY, testRandom } from './rig.ts';
 
 const A: PeerIdentity = { cluster: 'c', process: 'a', key: KEY };
@@ -51,6 +57,26 @@ describe('the handshake', () => {
     ['this process itself', { process: 'b' }, {}, 'b', /itself/],
   ])('is rejected with %s', (_, a, b, meant, reason) => {
     expect(shake({ ...A, ...a }, { ...B, ...b }, meant)).toMatch(reason);
+  });
+
+  test('without a cluster key needs the secret of the shards once the upgrade is final', () => {
+    const derived = (isFinal: boolean, secret = 'ab') => ({
+      key: undefined,
+      derived: { key: derivedKeyOf(secret), upgrade: { isFinal } },
+    });
+    const [previous, waiting, final, stranger] = [
+      { key: undefined },
+      derived(false),
+      derived(true),
+      derived(true, 'cd'),
+    ];
+    const isWelcome = (a: Partial<PeerIdentity>, b: Partial<PeerIdentity>): boolean =>
+      Array.isArray(shake({ ...A, ...a }, { ...B, ...b }));
+    const openers = [previous, waiting, final, stranger];
+    expect(openers.map((opener) => isWelcome(opener, previous))).toEqual([true, true, false, false]);
+    expect(openers.map((opener) => isWelcome(opener, waiting))).toEqual([true, true, true, false]);
+    expect(openers.map((opener) => isWelcome(opener, final))).toEqual([false, false, true, false]);
+    expect(openers.map((opener) => isWelcome(opener, { ...final, key: KEY }))).not.toContain(true);
   });
 
   test('over TLS is rejected if the opener saw another certificate than the acceptor has', () => {

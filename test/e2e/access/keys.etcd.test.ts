@@ -13,6 +13,7 @@ import { HttpClient } from '../http.ts';
 import { BinarySocket, JsonSocket } from '../../../harness/sockets.ts';
 import { Stage } from '../stores.ts';
 import { until } from '../../../harness/patience.ts';
+import { probeLink } from '../../../src/cluster/peers/probe.ts';
 
 const bearer = (key: string) => ({ authorization: `Bearer ${key}` });
 
@@ -67,7 +68,6 @@ describe.skipIf(etcdMissing)('a service with API keys', () => {
 
   test('requires a key on any address, except for health checks', async () => {
     expect(stage.server.output).toContain('0.0.0.0');
-    expect(stage.server.output).toContain('keys without cluster-key');
     for (const path of ['/healthz', '/readyz']) expect((await as().call('GET', path)).status).toBe(200);
     for (const path of ['/v1/locks', '/v1/cluster', '/metrics', '/openapi.json', '/v1/locks/a']) {
       const { status, headers, body } = await as().call('GET', path);
@@ -80,6 +80,14 @@ describe.skipIf(etcdMissing)('a service with API keys', () => {
     }
     await expect(JsonSocket.open(stage.server.wsUrl)).rejects.toThrow('refused with 401');
     await expect(BinarySocket.open(stage.server.wsUrl, bearer('hf_x'))).rejects.toThrow('refused with 401');
+  });
+
+  test('rejects a peer that knows only the ids which the API shows', async () => {
+    const { body, headers } = await as(admin).call('GET', '/v1/cluster');
+    const credentials = { cluster: headers.get('holdfast-cluster')!, key: undefined };
+    const target = { id: body.process.id, address: `127.0.0.1:${stage.server.port}` };
+    expect(await probeLink(credentials, target)).toContain('the cluster keys differ');
+    expect(stage.server.output).not.toContain('keys without cluster-key');
   });
 
   test("enforces each key's rights on calls, batch items and frames", async () => {

@@ -1,13 +1,16 @@
 /** The upgrade gate, beside the real previous release. */
-import { afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { until } from '../../../harness/patience.ts';
-import { PROVISION_MS } from '../../../harness/servers/etcd.ts';
+import { PROVISION_MS, shardOn } from '../../../harness/servers/etcd.ts';
 import type { HoldfastServer } from '../../../harness/servers/holdfast.ts';
 import { LATEST_RELEASE, provideRelease } from '../../../harness/servers/release.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
 import { releaseMissing } from '../../servers/missing/release.ts';
 import { HttpClient } from '../http.ts';
 import { Stage, type StoreName } from '../stores.ts';
+import { doctor, matching } from '../../cli/doctor/report.ts';
+import { openEtcdStore } from '../../../src/storage/etcd/store.ts';
+import { GATEWAY_PREFIX } from '../../../src/storage/slots/processes/running.ts';
 
 const ONE_WORKER = ['--workers', '1'];
 const current = { args: ONE_WORKER };
@@ -35,6 +38,11 @@ describe.skipIf(etcdMissing || releaseMissing)('the upgrade', () => {
     await stage.open();
   }
 
+  async function diagnosis(...args: string[]): Promise<string[]> {
+    const port = String(stage.server.port);
+    return (await doctor(['--data', 'data', '--port', port, ...args], stage.folder)).lines('cluster.upgrade');
+  }
+
   async function expectPreviousRejected(): Promise<void> {
     const late = await stage.spawn(previous);
     expect((await late.ended).code).toBe(78);
@@ -45,6 +53,7 @@ describe.skipIf(etcdMissing || releaseMissing)('the upgrade', () => {
     await open('embedded');
     await stage.start(reversible);
     await heldUpBy(stage.server, '--allow-rollback');
+    expect(await diagnosis()).toEqual(matching(/^warn .*not final.*--allow-rollback/));
     const { lockToken } = (await stage.http.acquire('kept', { ttlMs: 600_000 })).body;
     await stage.server.stop();
     await stage.start(previous);
@@ -62,6 +71,28 @@ describe.skipIf(etcdMissing || releaseMissing)('the upgrade', () => {
     await open('etcd');
     expect(await upgradeOf(await stage.start(current))).toEqual({ final: true });
     await expectPreviousRejected();
+    expect(await diagnosis('--shards', 'shards.yaml')).toEqual(matching(/^ok .*is final/));
+  });
+
+  it('from a release before the previous one is rejected while that runs', async () => {
+    await open('etcd');
+    await stage.start(reversible);
+    const store = openEtcdStore(shardOn(stage.etcd[1]));
+    onTestFinished(() => store.close());
+    const value = Buffer.from('{"id":"old","address":"old:1","version":"0.10.0","plan":0}');
+    const write = () => store.txn({ compares: [], changes: [{ put: `${GATEWAY_PREFIX}old`, value }] });
+    await write();
+    const starting = await stage.spawn(current);
+    await until(async () => {
+      // A further write shows that it is alive, so the start needn't wait for its lease.
+      await write();
+      return !starting.isRunning;
+    });
+    expect((await starting.ended).code).toBe(78);
+    expect(starting.output).toMatch(/gateway old:1 \(0\.10\.0\).*stop all processes/);
+    await until(async () =>
+      expect((await stage.http.call('GET', '/metrics')).body).toMatch(/^holdfast_outdated_processes 1$/m),
+    );
   });
 
   it('waits for the last older owner, gateway and --allow-rollback, and then shuts out a paused process', async () => {
@@ -73,6 +104,9 @@ describe.skipIf(etcdMissing || releaseMissing)('the upgrade', () => {
     const gateway = await stage.start({ program: previous.program, args: ['--role', 'gateway'] });
     const holding = await stage.start({ args: ['--role', 'gateway', '--allow-rollback'] });
     await heldUpBy(upgraded, `--allow-rollback is set on gateway 127.0.0.1:${holding.port}`);
+    expect(await diagnosis('--shards', 'shards.yaml')).toEqual(
+      matching(/^warn .*rollback to 0.11.0 is possible: --allow-rollback/),
+    );
     old.signal('SIGSTOP');
     await holding.stop();
     await heldUpBy(upgraded, `still runs: gateway 127.0.0.1:${gateway.port} (0.11.0)`);
