@@ -1,4 +1,4 @@
-/** A chain that returns copies of its events, as the chains of earlier releases do. */
+/** A chain that returns copies of its events, which tests can keep. */
 import { Buffer } from 'node:buffer';
 import { Chain } from '../src/audit/chain.ts';
 

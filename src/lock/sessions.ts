@@ -33,11 +33,9 @@ export function decideSession(decision: Decision, found: number, op: Op, out: Ou
   out.setClaim(slot.claims, row);
   const slots = slot.extras.sessionSlots.get(row)!;
   slots.serve(slot.servedFrom);
+  if (op.kind === Kind.sessionActivate)
+    return joinSlot(decision, row, op.joinedSlot, slots.isWide ? SessionSlot.pending : SessionSlot.active);
   const knowsWide = op.has(op.kind === Kind.sessionJoin ? KindFlag.widens : KindFlag.knowsWide);
-  if (op.kind === Kind.sessionActivate) {
-    const state = knowsWide && slots.isWide ? SessionSlot.pending : SessionSlot.active;
-    return joinSlot(decision, row, op.joinedSlot, state);
-  }
   if (op.kind === Kind.sessionJoin && !knowsWide) {
     out.slotState = slots.get(op.joinedSlot) ?? SessionSlot.pending;
     return joinSlot(decision, row, op.joinedSlot, SessionSlot.pending);

@@ -198,7 +198,7 @@ export const KindFlag = {
    * The sender knows wide sessions. Such a session lists its slots as bits, and is extended only `afterStubs`. On an
    * activation, the worker sets the flag if all processes know them, and the slot then stays pending.
    */
-  knowsWide: flagOf(64, Kind.sessionRenew, Kind.sessionGet, Kind.sessionEnd, Kind.sessionActivate),
+  knowsWide: flagOf(64, Kind.sessionRenew, Kind.sessionGet, Kind.sessionEnd),
   /** All stubs of the wide session are renewed. */
   afterStubs: flagOf(16, Kind.sessionRenew),
   /** Widens the session: joins the slot and all lower ones of its place. */

@@ -188,9 +188,9 @@ describe('peers', () => {
     setLimits({ isolatedAfterMs: 2_000 });
     mayLog(/reach|not connected to a peer/);
     const [one, two] = await start(2);
-    // Processes that are unknown here.
+    // Only `one` learns of these processes, so `two` reports no trouble with them.
     const gone = { ...one, id: 'p8', port: 1 };
-    introduce(one, two, gone as Rig, { ...gone, id: 'p9' } as Rig);
+    introduce(one, { ...two, front: one.front } as Rig, gone as Rig, { ...gone, id: 'p9' } as Rig);
     await until(() => one.reached.length > 0);
     expect(one.reached).toEqual([false]);
     introduce(one, two);
@@ -306,18 +306,13 @@ test('every process reports the activity of all processes', async () => {
   expect(front.front.connections.open + owner.front.connections.open).toBe(0);
 });
 
-test('the busiest locks are reported without processes that respond late or do not support the query', async () => {
+test('the busiest locks are reported without processes that respond late', async () => {
   const [front, owner] = await start(2);
   expect((await call(front, 'GET', '/v1/top/history?by=contention')).body.missing).toEqual([]);
-  // Version 0.1.0 ignores the query in the token, and responds with a page of a listing.
-  for (const { worker } of rigs) worker.onOp = (op) => void (op.tokenLength = 0);
-  for (const path of ['/v1/top', '/v1/top/history?by=rate']) {
-    expect((await call(front, 'GET', path)).body).toMatchObject({ locks: [], missing: [front.id, owner.id] });
-  }
   owner.worker.silent = true;
   const asked = performance.now();
   const { status, body } = await call(front, 'GET', '/v1/top');
-  expect([status, new Set(body.missing as string[])]).toEqual([200, new Set([front.id, owner.id])]);
+  expect([status, body.missing]).toEqual([200, [owner.id]]);
   expect(performance.now() - asked).toBeGreaterThan(LIMITS.topWaitMs - 50);
   expect(front.front.connections.open).toBe(0);
   owner.worker.speak();

@@ -115,7 +115,7 @@ export async function namesOf(
   return held.onePerSlot(owners).filter((name) => owners.addressOf(name) === owner.address);
 }
 
-/** An older release, or a process with HOLDFAST_STANDBY=off, has neither copies nor a lag. */
+/** A process with HOLDFAST_STANDBY=off has neither copies nor a lag. */
 export async function standbysLoaded({ targets }: RunningSystem): Promise<void> {
   await until(async () => {
     const [slots, lag] = await totalsOf(targets, ['holdfast_standby_slots', 'holdfast_standby_lag_seconds']);

@@ -3,11 +3,10 @@
  * token and the client disconnected before the response with the token was sent: nobody
  * could ever renew or release it.
  *
- *   releasing ─ released ─► done
+ *   releasing ─ released, or no such claim ─► done
  *      │  ▲
  *      ▼  │ after a delay, doubled each time, for up to ORPHAN_RETRY_MS_MAX
- *    waiting     the outcome is unknown, or there is no such claim: an owner of version 0.6.0
- *                or older may still grant an acquire that the release has overtaken
+ *    waiting     the release failed, or its outcome is unknown
  *
  * A claim is no orphan if the client chose its token or sent an Idempotency-Key: the
  * client finds it again by retrying the request.
@@ -15,7 +14,7 @@
 import { type BatchBytes, readRecord, recordOf } from '../../worker/channel/op-record.ts';
 import { CODES } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
-import { Kind, KindFlag, Op } from '../../platform/op.ts';
+import { Kind, Op } from '../../platform/op.ts';
 import { nextBackoffMs } from '../../platform/backoff.ts';
 import type { OpResponse } from '../../protocol/binary/response.ts';
 import type { CallerBytes } from '../../protocol/caller.ts';
@@ -76,21 +75,18 @@ export class Orphans {
     const { bytes, keyAt, keyLength, namespaceLength } = builder.op;
     const slot = this.calls.slots.slotOfKey(bytes, keyAt, keyLength, namespaceLength);
     const record = recordOf(builder.op);
-    this.send(record, slot, LIMITS.resumeMs, false);
+    this.send(record, slot, LIMITS.resumeMs);
   }
 
-  /** @param hasEnded an earlier attempt has ended the token, so this one need not write that again */
-  private send(record: BatchBytes, slot: number, delayMs: number, hasEnded: boolean): void {
+  private send(record: BatchBytes, slot: number, delayMs: number): void {
     const { calls } = this;
     readRecord(record, 0, op);
-    if (hasEnded) op.set(KindFlag.sentOnce);
     op.receivedAt = calls.clock.now();
-    calls.callAt(slot, op, RetryOn.never, ({ response }) => {
-      if (response.code === 0 || delayMs >= ORPHAN_RETRY_MS_MAX || calls.isClosed) return;
-      const isNotHeld = response.code === CODES.not_held.wire;
-      calls.clock.after(delayMs, () =>
-        this.send(record, slot, nextBackoffMs(delayMs, ORPHAN_RETRY_MS_MAX), hasEnded || isNotHeld),
-      );
+    calls.callAt(slot, op, RetryOn.never, ({ response: { code } }) => {
+      // The owner remembers the token, so an acquire that the release has overtaken gets no lock.
+      if (code === 0 || code === CODES.not_held.wire) return;
+      if (delayMs >= ORPHAN_RETRY_MS_MAX || calls.isClosed) return;
+      calls.clock.after(delayMs, () => this.send(record, slot, nextBackoffMs(delayMs, ORPHAN_RETRY_MS_MAX)));
     });
   }
 }

@@ -37,7 +37,7 @@ export function callOwner(
       responses: (source, at) => {
         const response = new OpResponse();
         readResponse(source, at, response);
-        if (response.code === 0) resolve(readActivity(response) ?? {});
+        if (response.code === 0) resolve(readActivity(response));
         else fail(codeOfWire(response.code));
       },
       reject: (_id, code) => fail(code),

@@ -139,7 +139,6 @@ export function readShardsFile(path: string, region?: string): ShardsFile {
 export function readShardsRequest(path: string): object {
   const content = readYaml(path, WHAT) as { readonly shards: readonly object[] };
   const { shards } = checkContent(content, path, new ShardReader(path, () => {}));
-  // Older versions accept the engine only in lower case.
   const withPaths = shards.map(({ engine, tls, auth }, i) => ({ ...content.shards[i], engine, tls, auth }));
   return { ...content, shards: withPaths };
 }

@@ -15,9 +15,7 @@ export function writeActivity(target: ResponseBytes, id: number, activity: strin
   writeResponse(target, response);
 }
 
-/** Returns undefined if the process runs a version that doesn't support the query. */
-export function readActivity({ detailBytes, detailAt, detailLength }: OpResponse): object | undefined {
+export function readActivity({ detailBytes, detailAt, detailLength }: OpResponse): object {
   const text = Buffer.from(detailBytes.buffer, detailBytes.byteOffset + detailAt, detailLength);
-  // A listing page begins with a slot number as a u32, so its third byte is 0. JSON has no zero bytes.
-  return text[2] === 0 ? undefined : (JSON.parse(text.toString()) as object);
+  return JSON.parse(text.toString()) as object;
 }

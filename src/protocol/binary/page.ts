@@ -104,19 +104,9 @@ export function addSessionFilter(page: GrowingBytes, filter: Uint8Array): void {
   page.length = copyBytes(filter, 0, filter.length, page.bytes, page.length);
 }
 
-/**
- * Adds the sessions of the page at `at` to `filter`, and returns the offset of its cover. Returns undefined for the
- * empty page of a version that doesn't know the query.
- */
-export function readSessionFilter(
-  source: ByteSource,
-  at: number,
-  end: number,
-  filter: Uint8Array,
-): number | undefined {
-  const page = new ListPage();
-  const filterAt = readListPage(source, at, end, page);
-  if (!page.hasSessions) return undefined;
+/** Adds the sessions of the page at `at` to `filter`, and returns the offset of its cover. */
+export function readSessionFilter(source: ByteSource, at: number, end: number, filter: Uint8Array): number {
+  const filterAt = readListPage(source, at, end, new ListPage());
   const coverAt = need(filterAt, SESSION_FILTER_BYTES, end);
   for (let i = 0; i < SESSION_FILTER_BYTES; i++) filter[i] |= source.bytes[filterAt + i];
   return coverAt;

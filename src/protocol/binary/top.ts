@@ -44,13 +44,7 @@ export interface TopResponse {
   readonly locks: readonly TopLock[];
 }
 
-/** Returns undefined if the process runs a version that doesn't support the query. */
-export function readTopResponse({
-  detailBytes,
-  detailAt,
-  detailLength,
-}: OpResponse): TopResponse | undefined {
+export function readTopResponse({ detailBytes, detailAt, detailLength }: OpResponse): TopResponse {
   const text = Buffer.from(detailBytes.buffer, detailBytes.byteOffset + detailAt, detailLength);
-  // A listing page begins with a slot number as a u32, so its third byte is 0. JSON has no zero bytes.
-  return text[2] === 0 ? undefined : (JSON.parse(text.toString()) as TopResponse);
+  return JSON.parse(text.toString()) as TopResponse;
 }

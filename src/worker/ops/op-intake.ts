@@ -13,7 +13,6 @@ import { CODES } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { type MaybeReason, NO_REASON, Reason } from '../../platform/metrics/general-path.ts';
 import { Kind, KindFlag, type Op, OpFlag } from '../../platform/op.ts';
-import { writableFormats } from '../../storage/slots/formats.ts';
 import { type BatchBytes, sizeAt, slotAt } from '../channel/op-record.ts';
 import type { WorkerWith } from '../shard/dependencies.ts';
 import type { Shortage, Watermark } from '../shard/watermark.ts';
@@ -190,7 +189,7 @@ export class OpIntake {
       op.set(KindFlag.cached, false);
     }
     if (op.lockDelayMs > 0) this.host.ttls.sawLockDelay();
-    if (op.kind >= Kind.sessionActivate && this.decideWide(op, now)) return;
+    if ((op.kind === Kind.stubRenew || op.kind === Kind.stubEnd) && this.decideWide(op, now)) return;
     // If this process stalled for longer than the timeout, the client may have given up and would never
     // learn that it holds the lock.
     const isTooLate = op.kind === Kind.acquire && now - op.receivedAt > this.host.requestTimeoutMs;
@@ -230,10 +229,6 @@ export class OpIntake {
   /** Returns true if the op was one on all stubs of a wide session. */
   private decideWide(op: Op, now: number): boolean {
     const { shard, attached, roundTrips } = this;
-    // An older process can only notice lost locks in slots that are active.
-    if (op.kind === Kind.sessionActivate && writableFormats(shard.living.values()).sessions > 0)
-      op.set(KindFlag.knowsWide);
-    if (op.kind !== Kind.stubRenew && op.kind !== Kind.stubEnd) return false;
     if (!op.has(KindFlag.wholeTerm)) {
       this.host.slots.sessions.close(op, shard.index);
       return false;

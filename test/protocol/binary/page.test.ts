@@ -143,12 +143,9 @@ test('an entry may have many holders', () => {
   expect(readListCover(out, at, end)).toEqual([5]);
 });
 
-test('an empty page from an older version is not mistaken for an activity report', () => {
-  const out = pageOf([]);
+test('an activity report is read back', () => {
+  const out = new ResponseBytes();
   const response = new OpResponse();
-  readResponse(out, 0, response);
-  expect(readActivity(response)).toBeUndefined();
-  out.reset();
   writeActivity(out, 7, '{"ops":{}}');
   readResponse(out, 0, response);
   expect([response.id, readActivity(response)]).toEqual([7, { ops: {} }]);

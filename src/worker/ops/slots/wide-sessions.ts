@@ -104,7 +104,7 @@ export class WideSessions {
   }
 
   /**
-   * Call for an op on a single stub. An older version may have sent it, to end the session or to promise more
+   * Call for an op on a single stub. It may have been sent to end the session, or to promise more
    * time than a new stub would get from the deadline.
    */
   close(op: Op, shard: number): void {

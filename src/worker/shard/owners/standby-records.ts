@@ -1,7 +1,6 @@
 /**
  * Each term lists the terms of whose slots it has current copies, for `/v1/cluster`. For a stopping term it adds
- * `TERM:BITMAP`, the slots that it has, which orders that term's handovers. Older versions take such an entry for
- * the id of a term that has ended. No lock's safety depends on these records.
+ * `TERM:BITMAP`, the slots that it has, which orders that term's handovers. No lock's safety depends on these records.
  */
 import { Buffer } from 'node:buffer';
 import { SlotSet } from '../../../platform/slot-set.ts';

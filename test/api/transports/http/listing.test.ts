@@ -1,6 +1,4 @@
-import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { Kind, type Op } from '../../../../src/platform/op.ts';
-import { type ListQuery, readQuery } from '../../../../src/protocol/binary/queries.ts';
+import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { problem } from '../../../../src/protocol/openapi/schemas.ts';
 import { type Rig, slotsOf, startRig } from '../../rig/rig.ts';
 import { sleep } from '../../rig/turn-clock.ts';
@@ -189,16 +187,6 @@ test('sessionOwners adds the owners of sessions, and matches them, without showi
   expect(JSON.stringify(locks)).not.toContain(sessionId);
 });
 
-test('sessionOwners is rejected if a worker ignores it, as older versions do', async () => {
-  const submitTo = rig.routing.submitTo.bind(rig.routing);
-  vi.spyOn(rig.routing, 'submitTo').mockImplementation((worker, op) => {
-    if (op.kind === Kind.list && worker === 1) op.tokenLength = 0;
-    return submitTo(worker, op);
-  });
-  const response = await fetch(`${rig.url}/v1/locks?sessionOwners=true`);
-  expect(await response.json()).toMatchObject({ status: 409, code: 'mixed_versions' });
-});
-
 describe('a listing by the owner of a session', () => {
   const QUERY = 'owner=wanted&sessionOwners=true&limit=10';
 
@@ -221,21 +209,5 @@ describe('a listing by the owner of a session', () => {
     const wanted = await fill();
     const { locks } = await list(`?${QUERY}`);
     expect(locks.map(({ name }) => name).sort()).toEqual(wanted);
-  });
-
-  test.each([
-    ['knows no search for sessions', (op: Op) => readQuery(op).type === 'sessions'],
-    [
-      'gets slots after the search, and knows no filter',
-      (op: Op) => (readQuery(op) as ListQuery).sessionFilter,
-    ],
-  ])('is complete if a worker of version 0.10.0 %s', async (_, isUnknown) => {
-    const wanted = await fill();
-    const submitTo = rig.routing.submitTo.bind(rig.routing);
-    vi.spyOn(rig.routing, 'submitTo').mockImplementation((worker, op) => {
-      if (op.kind === Kind.list && worker === 1 && isUnknown(op)) op.tokenLength = 0;
-      return submitTo(worker, op);
-    });
-    expect((await listAll(QUERY)).names.sort()).toEqual(wanted);
   });
 });

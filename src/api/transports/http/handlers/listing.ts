@@ -87,7 +87,6 @@ interface Bound extends Position {
 const UNSERVED: ReadonlySet<ErrorCode> = new Set(['shard_unavailable', 'moving', 'not_owner']);
 
 const GAP = 'Some slots have no owner at the moment, so the list would be incomplete.';
-const NO_SESSIONS = 'sessionOwners needs version 0.10.0 or newer in every process.';
 const NO_HOLDERS: readonly ListedHolder[] = [];
 
 export function submitListing(context: HttpContext, exchange: Exchange, listed: Listed): void {
@@ -253,7 +252,6 @@ class Listing implements Connection {
       at = readResponse(source, at, this.response);
       if (this.response.code !== 0) return this.rejected(codeOfWire(this.response.code) ?? 'internal');
       this.addPage(source, this.response.detailAt, this.response.detailAt + this.response.detailLength);
-      if (this.query.withSessions && !this.page.hasSessions) return this.rejectAsMixed();
       this.left--;
       this.context.connections.open--;
       if (this.left === 0) this.finish();
@@ -394,16 +392,6 @@ class Listing implements Connection {
     this.number = connections.add(this);
     this.timer = clock.after(this.delayMs, () => this.exchange.guard(() => this.ask()));
     this.delayMs = nextBackoffMs(this.delayMs, LIMITS.resumeMsMax);
-  }
-
-  private rejectAsMixed(): void {
-    if (this.sessionFilter !== undefined) {
-      // A slot has just moved to version 0.10.0, which knows sessions but no filter.
-      this.sessionFilter = undefined;
-      return this.later('shard_unavailable');
-    }
-    this.leave();
-    this.exchange.fault('mixed_versions', NO_SESSIONS);
   }
 
   private fail(code: ErrorCode, detail?: string): void {

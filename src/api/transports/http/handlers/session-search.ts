@@ -1,6 +1,6 @@
 /**
  * Collects the sessions of one owner from all terms, as a filter for a listing (protocol/binary/session-filter.ts).
- * The filter only saves work. So if a term fails, is too old for the query, or a slot is moving, there is none.
+ * The filter only saves work. So if a term fails or a slot is moving, there is none.
  */
 import { readListCover, readSessionFilter } from '../../../../protocol/binary/page.ts';
 import { queryOp } from '../../../../protocol/binary/queries.ts';
@@ -49,10 +49,9 @@ export class SessionSearch implements Connection {
   responses(source: ResponseBytes, from: number, end: number): void {
     for (let at = from; at < end && this.left > 0;) {
       at = readResponse(source, at, response);
+      if (response.code !== 0) return this.end(undefined);
       const pageEnd = response.detailAt + response.detailLength;
-      const coverAt =
-        response.code === 0 && readSessionFilter(source, response.detailAt, pageEnd, this.filter);
-      if (!coverAt) return this.end(undefined);
+      const coverAt = readSessionFilter(source, response.detailAt, pageEnd, this.filter);
       for (const slot of readListCover(source, coverAt, pageEnd)) this.covered.add(slot);
       this.context.connections.open--;
       if (--this.left === 0) this.end(this.hasGap() ? undefined : this.filter);

@@ -27,8 +27,7 @@ export interface SurveyQuery<Found> {
   readonly asked: readonly Asked[];
   /** Adapts the op to one worker, just before it is sent. */
   prepare?(op: Op, asked: Asked): void;
-  /** Returns undefined if the process runs a version that doesn't support the query. */
-  read(response: OpResponse): Found | undefined;
+  read(response: OpResponse): Found;
   /** Builds the response body, to which `missing` is then added. */
   result(found: readonly Found[]): object;
 }
@@ -87,10 +86,9 @@ export class Survey<Found> implements Connection {
   responses(source: ResponseBytes, from: number, end: number): void {
     for (let at = from; at < end;) {
       at = readResponse(source, at, this.response);
-      const found = this.response.code === 0 ? this.surveyQuery.read(this.response) : undefined;
-      if (found === undefined) this.miss(this.response.id);
+      if (this.response.code !== 0) this.miss(this.response.id);
       else {
-        this.found.push(found);
+        this.found.push(this.surveyQuery.read(this.response));
         this.close(this.response.id);
       }
     }
