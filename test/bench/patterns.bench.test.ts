@@ -21,7 +21,10 @@ test.skipIf(etcdMissing || redisMissing)('every row has figures for the docs', a
   const results = JSON.parse(await readFile(join(folder.path, 'out.json'), 'utf8'));
   const kept = PARTS.patterns.keep(results);
   const { pairs } = PARTS['default-server'].keep(results);
-  expect(pairs.map(({ ratio, etcd }) => ratio > 0 && etcd!.perSecond > 0)).toEqual([true, true, true]);
+  const measured = pairs.filter(({ ratio, holdfastOnEtcd }) => ratio > 0 && holdfastOnEtcd!.perSecond > 0);
+  expect([measured.length, measured.filter(({ etcd }) => etcd && etcd.perSecond > 0).length]).toEqual([
+    12, 4,
+  ]);
   expect([kept.rows.length, kept.growth.length, objectivesOf(kept).length]).toEqual([29, 6, 6]);
   for (const row of kept.rows) {
     expect(row).toMatchObject({ failed: 0, lost: 0 });

@@ -1,6 +1,7 @@
 """The Python side of main.ts: load.py CLIENT URL CALLERS CONNECTIONS WARMUP_SECONDS SECONDS.
 
-Prints how many locks the callers acquired and released, in how many seconds, and the CPU seconds.
+Prints an empty line after the warm-up. Then prints how many locks the callers acquired and
+released, in how many seconds, and the CPU seconds.
 """
 
 import asyncio
@@ -84,7 +85,10 @@ match client:
         run_tasks(lambda name: awaiting_redis.lock(name, timeout=TTL))
 
 time.sleep(warmup_seconds)
+print(flush=True)
 before, started_at, cpu = sum(counts), time.monotonic(), time.process_time()
 time.sleep(seconds)
+while sum(counts) == before:
+    time.sleep(seconds)
 print(sum(counts) - before, time.monotonic() - started_at, time.process_time() - cpu, flush=True)
 os._exit(0)

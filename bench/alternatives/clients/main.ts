@@ -12,16 +12,13 @@ import { Option } from 'commander';
 import { mustRun } from '../../../src/cli/dev/programs/provide.ts';
 import { ROOT } from '../../../harness/servers/holdfast.ts';
 import { buildJavaProgram, JAVA_LOAD, provideJdk } from '../../../harness/servers/programs/java.ts';
-import {
-  provideGo,
-  provideVirtualEnvironment,
-  WEBSOCKETS,
-} from '../../../harness/servers/programs/languages.ts';
+import { provideGo } from '../../../harness/servers/programs/languages.ts';
 import { startDurableRedis } from '../../../harness/servers/redis.ts';
 import { serverRuntime } from '../../../harness/servers/runtime.ts';
 import { compare, type Compared, type Metrics } from '../../runner/interleave.ts';
 import { number, runScenario, scenarioCommand } from '../../runner/scenario.ts';
 import { startSystem } from '../../system/system.ts';
+import { buildPython, LOAD_ENV } from './python.ts';
 
 interface Options {
   readonly only?: string;
@@ -53,11 +50,6 @@ async function buildTypeScript(): Promise<string[]> {
   return [(await serverRuntime()).node, fileURLToPath(new URL('./load.js', import.meta.url))];
 }
 
-async function buildPython(): Promise<string[]> {
-  const python = await provideVirtualEnvironment([WEBSOCKETS, 'redis[hiredis]==8.2.1']);
-  return [python.path, '-B', join(HERE, 'load.py')];
-}
-
 async function buildGo(): Promise<string[]> {
   await mustRun((await provideGo()).path, ['build', '-o', GO_LOAD, '.'], join(HERE, 'go'));
   return [GO_LOAD];
@@ -80,8 +72,7 @@ async function measure(load: readonly string[], client: string, url: string, poo
   // V8 and the JVM reach their speed only after they have compiled the hot code.
   const { callers, warmupSeconds = ['java', 'node'].includes(basename(load[0])) ? 10 : 2, seconds } = options;
   const [program, ...args] = [...load, client, url, callers, pool, warmupSeconds, seconds].map(String);
-  const env = { ...process.env, PYTHONPATH: join(ROOT, 'clients/python/src') };
-  const { stdout } = await promisify(execFile)(program, args, { env });
+  const { stdout } = await promisify(execFile)(program, args, { env: LOAD_ENV });
   const [locks, elapsed, cpu] = stdout.split(' ').map(Number);
   if (!(locks > 0)) throw new Error(`${client} completed no lock, and printed: ${stdout}`);
   return { locksPerSecond: locks / elapsed, cpuUsPerLock: (1e6 * cpu) / locks };

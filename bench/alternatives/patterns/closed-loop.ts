@@ -2,7 +2,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { quantile, sum } from '../../../loadtest/results/statistics.ts';
 import { coresOf, Threads } from '../../system/threads.ts';
-import { type Client, type Held, LIBRARIES, type LibraryName } from './libraries.ts';
+import { type Client, type Held, LIBRARIES, type LibraryName, withHttp } from './libraries.ts';
 import { type Pattern, type PatternName, PATTERNS } from './patterns.ts';
 
 const CLIENTS = 6;
@@ -23,7 +23,7 @@ export interface LoopTask extends Servers {
 
 export interface LoopRow extends Pick<LoopTask, 'name' | 'library'> {
   readonly perSecond: number;
-  /** Of the acquires. */
+  /** Of the acquires. Python's rows have NaN. */
   readonly p50Ms: number;
   readonly p99Ms: number;
   readonly fairness: number;
@@ -43,14 +43,18 @@ export function fairnessOf(turns: readonly number[]): number {
   return sum(turns) ** 2 / (turns.length * sum(turns.map((count) => count ** 2)));
 }
 
+function connect({ name, library, urls }: LoopTask): Client[] {
+  const { callers, isOnDefaultServer, smallClients }: Pattern = PATTERNS[name];
+  const open = smallClients === 'http' && library === 'holdfast' ? withHttp : LIBRARIES[library].connect;
+  const length = smallClients ? callers : isOnDefaultServer ? 1 : CLIENTS;
+  return Array.from({ length }, (_, i) => open(urls[i % urls.length], smallClients ? 1 : callers) as Client);
+}
+
 /** The callers may still be waiting when it returns, so the process must exit. */
 export async function measureLoop(task: LoopTask): Promise<LoopRow> {
-  const { name, library, urls } = task;
-  const { callers, holdMs = 0, items = 1, isOnDefaultServer, prepare }: Pattern = PATTERNS[name];
-  const clients = Array.from(
-    { length: isOnDefaultServer ? 1 : CLIENTS },
-    (_, i) => LIBRARIES[library].connect(urls[i % urls.length], callers) as Client,
-  );
+  const { name, library } = task;
+  const { callers, holdMs = 0, items = 1, prepare }: Pattern = PATTERNS[name];
+  const clients = connect(task);
   const turns = Array.from({ length: callers }, () => 0);
   const latencies: number[] = [];
   const errors = { failed: 0, lost: 0 };
@@ -96,7 +100,8 @@ export async function measureLoop(task: LoopTask): Promise<LoopRow> {
   );
   const [p50Ms, p99Ms] = [quantile(latencies, 0.5), quantile(latencies, 0.99)];
   const shares = { fairness: fairnessOf(turns), unserved: turns.filter((count) => count === 0).length };
-  if (library === 'holdfast')
-    await Promise.all(clients.map(({ holdfast }) => holdfast.close({ graceMs: 0 })));
+  await Promise.all(
+    clients.flatMap(({ holdfast }: Partial<Client>) => holdfast?.close({ graceMs: 0 }) ?? []),
+  );
   return { name, library, perSecond, p50Ms, p99Ms, ...shares, ...errors, clientUs, serverUs, storeUs };
 }

@@ -3,6 +3,7 @@ import { Etcd3 } from 'etcd3';
 import { Redis } from 'ioredis';
 import { Mutex, Semaphore } from 'redis-semaphore';
 import Redlock, { ExecutionError } from 'redlock';
+import { Client as HttpConnection } from 'undici';
 import { Holdfast, LockHeldError } from '../../../src/client/index.ts';
 import { etcdLease, etcdLock, etcdUnlock } from '../services/etcd-lock.ts';
 import { GrpcConnection } from '../services/grpc.ts';
@@ -42,6 +43,29 @@ function withHoldfast(url: string): Client {
     permit: (name, limit) => holdfast.acquire(name, { mode: 'semaphore', limit, waitMs: Infinity }),
     group: (names) => holdfast.acquireAll(names, WAIT),
     tryGroup: (names) => holdfast.acquireAll(names).catch(ignoring(LockHeldError)),
+  };
+}
+
+/** One connection to Holdfast's HTTP API. With `fetch`, the callers would be the bottleneck. */
+export function withHttp(url: string): Partial<Client> {
+  const connection = new HttpConnection(url);
+  const json = { headers: { 'content-type': 'application/json' }, body: JSON.stringify({ ttlMs: TTL_MS }) };
+  const call = async (request: Parameters<HttpConnection['request']>[0]): Promise<string> => {
+    const { statusCode, body } = await connection.request(request);
+    const text = await body.text();
+    if (statusCode >= 300) throw new Error(`${request.method} got ${statusCode}: ${text}`);
+    return text;
+  };
+  return {
+    async lock(name) {
+      const path = `/v1/locks/${encodeURIComponent(name)}`;
+      const { lockToken } = JSON.parse(await call({ method: 'POST', path, ...json })) as {
+        lockToken: string;
+      };
+      return {
+        release: () => call({ method: 'DELETE', path, headers: { 'holdfast-lock-token': lockToken } }),
+      };
+    },
   };
 }
 

@@ -3,7 +3,7 @@
  * redis-semaphore, redlock and etcd's lock service. Every service syncs to disk before it responds. The exit code
  * is 1 if a row can't be measured, or a call of Holdfast fails. A missed objective is only printed.
  */
-import { execFile } from 'node:child_process';
+import { execFile, type ExecFileException } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { aligned } from '../../../loadtest/report/text.ts';
@@ -21,6 +21,7 @@ import { type GrowthName, type GrowthRow, GROWTHS, type GrowthTask } from './gro
 import { LIBRARIES, type LibraryName } from './libraries.ts';
 import { objectivesOf, type PairRow } from './objectives.ts';
 import { type Pattern, type PatternName, PATTERNS } from './patterns.ts';
+import { measurePython } from './python.ts';
 
 interface Options extends Record<'seconds' | 'warmup' | 'items' | 'processes' | 'runs', number> {
   readonly only?: readonly string[];
@@ -48,7 +49,7 @@ const command = scenarioCommand('patterns')
   .option('--warmup <s>', 'unmeasured time before it', number, 2)
   .option('--items <n>', 'the smaller size for the CPU time per item', number, 2_000)
   .option('--processes <n>', 'processes of Holdfast', number, 3)
-  .option('--workers <n>', 'workers of the default server (default: its own)', number)
+  .option('--workers <n>', 'workers of the default server (default: 1)', number)
   .option('--runs <n>', 'runs of each pattern on the same servers', number, 1)
   .addHelpText('after', `\nRows:\n${aligned(ROWS)}`)
   .parse();
@@ -57,6 +58,7 @@ if (![items, processes, runs].every((count) => Number.isInteger(count) && count 
   command.error('--items, --processes and --runs must be whole numbers above 0');
 
 const isSelected = (name: string): boolean => only?.includes(name) ?? true;
+const smallClientsOf = (name: PatternName) => (PATTERNS[name] as Pattern).smallClients;
 const plans = libraries
   .map((library) => ({
     library,
@@ -88,18 +90,24 @@ async function start(library: LibraryName, cluster: Cluster, setup: Setup = { pr
   return { urls, serverPids: pidsOf(system, 'holdfast'), storePids: etcdPids };
 }
 
-/** Returns no row if the child fails. */
-async function measure<R extends object>(task: LoopTask | GrowthTask, label = ''): Promise<R[]> {
-  const timeout = Math.ceil(1_000 * (warmup + seconds + OVERTIME_SECONDS));
+async function measureInChild(task: LoopTask | GrowthTask, timeout: number): Promise<object> {
   const { node } = await serverRuntime();
   const running = promisify(execFile)(node, [CHILD, JSON.stringify(task)], { timeout });
   running.child.stderr!.on('data', (text: string) => process.stderr.write(text));
+  return JSON.parse((await running).stdout) as object;
+}
+
+/** Returns no row if the child fails. */
+async function measure<R extends object>(task: LoopTask | GrowthTask, label = ''): Promise<R[]> {
+  const timeout = Math.ceil(1_000 * (warmup + seconds + OVERTIME_SECONDS));
+  const isPython = 'library' in task && smallClientsOf(task.name) === 'python';
   try {
-    const row = JSON.parse((await running).stdout) as R;
+    const row = (await (isPython ? measurePython(task, timeout) : measureInChild(task, timeout))) as R;
     say(label + recordText(row));
     return [row];
   } catch (error) {
-    failures.push(`${task.name}: ${running.child.killed ? 'it took too long' : (error as Error).message}`);
+    const { killed, message } = error as ExecFileException;
+    failures.push(`${task.name}: ${killed ? 'it took too long' : message}`);
     return [];
   }
 }
@@ -124,12 +132,21 @@ async function measurePairs(cluster: Cluster): Promise<PairRow[]> {
       await measure({ ...task, name: pairNames[0] }, 'warm-up: ');
   const pairs: PairRow[] = [];
   for (const name of pairNames) {
-    const measured = await interleave(tasks, runs, (task) => measure<LoopRow>({ ...task, name }));
+    // The client for etcd's own locks is too heavy for a thousand of them.
+    const sides = tasks.filter(({ library }) => library !== 'etcd' || !smallClientsOf(name));
+    const measured = await interleave(sides, runs, (task) => measure<LoopRow>({ ...task, name }));
     const rows = measured.map((ofTask) => ofTask.flat());
     if (rows.some(({ length }) => length < runs)) continue;
     const ratio = median(rows[0].map(({ perSecond }, run) => perSecond / rows[1][run].perSecond));
     const [holdfast, redis, holdfastOnEtcd, etcd] = rows.flatMap(summaryOf);
-    pairs.push({ name, ratio, holdfast, redis, ...(etcd && { holdfastOnEtcd, etcd }) });
+    pairs.push({
+      name,
+      ratio,
+      holdfast,
+      redis,
+      ...(holdfastOnEtcd && { holdfastOnEtcd }),
+      ...(etcd && { etcd }),
+    });
   }
   await cluster.stop();
   return pairs;
@@ -158,8 +175,9 @@ await runScenario(command, async (all) => {
   rows.sort((a, b) => LOOP_NAMES.indexOf(a.name) - LOOP_NAMES.indexOf(b.name));
   const pairs = pairNames.length === 0 ? [] : await measurePairs(await all.startAnother('default'));
   const allRows = [...rows, ...pairs.flatMap(rowsOf)];
+  const ratios = pairs.map(({ name, ratio }) => ({ name, 'Holdfast ÷ Redis': ratio }));
   const objectives = objectivesOf({ rows, growth, pairs });
-  console.log([allRows, growth, objectives].map(recordsText).filter(Boolean).join('\n\n'));
+  console.log([allRows, growth, ratios, objectives].map(recordsText).filter(Boolean).join('\n\n'));
   for (const failure of failures) say(`NOT MEASURED: ${failure}`);
   const hasErrors = allRows.some(
     ({ library, failed, lost }) => library.startsWith('holdfast') && failed + lost > 0,

@@ -3,7 +3,7 @@ import type { LoopRow } from './closed-loop.ts';
 import type { GrowthRow } from './growth.ts';
 import type { PatternName } from './patterns.ts';
 
-/** The default server, with its embedded shard, and redis-semaphore, measured in turns. */
+/** The default server, with its embedded shard, and redis-semaphore or redis-py, measured in turns. */
 export interface PairRow {
   readonly name: PatternName;
   /** Of the turns per second: the median over the pairs of runs. */
@@ -16,9 +16,11 @@ export interface PairRow {
 }
 
 const PAIR_RATIOS_MIN: Partial<Record<PatternName, number>> = {
-  'default-1': 0.5,
-  'default-16': 0.8,
-  'default-500': 2.2,
+  'default-1': 0.65,
+  'default-16': 1.1,
+  'default-500': 2.4,
+  'default-hot': 0.8,
+  'python-8': 0.55,
 };
 
 export interface Results {
@@ -57,7 +59,9 @@ export function objectivesOf({ rows, growth, pairs = [] }: Results): Objective[]
   add('unserved callers among 1,500', ours('turns')?.unserved, '≤', 0);
   const [worst] = growth.toSorted((a, b) => b.ratio - a.ratio);
   if (worst) add(`worst growth of CPU time per item (${worst.name})`, worst.ratio, '≤', 2);
-  for (const pair of pairs)
-    add(`rate of ${pair.name}: Holdfast ÷ redis-semaphore`, pair.ratio, '≥', PAIR_RATIOS_MIN[pair.name]!);
+  for (const { name, ratio: value } of pairs) {
+    const bound = PAIR_RATIOS_MIN[name];
+    if (bound !== undefined) add(`rate of ${name}: Holdfast ÷ Redis`, value, '≥', bound);
+  }
   return objectives;
 }

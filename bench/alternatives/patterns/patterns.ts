@@ -18,6 +18,8 @@ export interface Pattern {
   readonly callers: number;
   /** One client calls a server that has no flags, instead of six calling a cluster on etcd. */
   readonly isOnDefaultServer?: true;
+  /** Each caller has a connection of its own instead, or in Python a process. Redis is called in the same way. */
+  readonly smallClients?: 'binary' | 'http' | 'python';
   readonly holdMs?: number;
   /** The locks of one turn, if it has several, or the states that it delivers. */
   readonly items?: number;
@@ -63,6 +65,19 @@ export const PATTERNS = {
   'default-1': onDefaultServer(1),
   'default-16': onDefaultServer(16),
   'default-500': onDefaultServer(500),
+  'default-hot': {
+    ...onDefaultServer(16),
+    title: 'the default server, 16 callers, one lock',
+    prepare: sameLock,
+  },
+  'binary-8': smallClients('binary', 8),
+  'binary-64': smallClients('binary', 64),
+  'binary-1000': smallClients('binary', 1_000),
+  'http-8': smallClients('http', 8),
+  'http-64': smallClients('http', 64),
+  'http-1000': smallClients('http', 1_000),
+  'python-1': smallClients('python', 1),
+  'python-8': smallClients('python', 8),
 } satisfies Record<string, Pattern>;
 
 export type PatternName = keyof typeof PATTERNS;
@@ -80,6 +95,13 @@ function semaphore(callers: number, limit: number, holdMs = 0): Pattern {
 function onDefaultServer(callers: number): Pattern {
   const title = `the default server, ${callers} ${callers === 1 ? 'caller' : 'callers'}`;
   return { title, needs: 'lock', callers, isOnDefaultServer: true, prepare: newLock };
+}
+
+/** The load driver's workload `small-clients` in a closed loop: one socket, one name and one open request each. */
+function smallClients(kind: NonNullable<Pattern['smallClients']>, callers: number): Pattern {
+  const clients = { binary: 'WebSockets', http: 'HTTP connections', python: 'Python processes' }[kind];
+  const title = `the default server, ${clients} with one caller each: ${whole(callers)}`;
+  return { ...onDefaultServer(callers), title, smallClients: kind, prepare: ownLock };
 }
 
 function newLock({ client, prefix, index }: Caller): Acquire {
