@@ -66,7 +66,7 @@ import { GatewayDirectory } from './cluster/gateway/directory.ts';
 import { Gateway } from './cluster/gateway/gateway.ts';
 import { checkRole } from './cluster/gateway/joining.ts';
 import { KeyedTokens } from './protocol/keyed-token.ts';
-import { defaultShardsIn } from './storage/default-shards.ts';
+import { defaultShardsOfServer } from './storage/default-shards.ts';
 import { engineOf, isSharedShard } from './storage/engines.ts';
 import { DataFolderLock, sizeThreadPool } from './storage/local-shards.ts';
 import type { KeeperThread } from './storage/keeper/keeper.ts';
@@ -182,7 +182,7 @@ export async function serve(settings: Settings, log: Log, failed: (error: Error)
 function prepare(settings: Settings, log: Log, failed: (error: Error) => void): Prepared {
   const shardsFile =
     settings.shards === undefined
-      ? defaultShardsIn(settings.data)
+      ? defaultShardsOfServer(settings)
       : readShardsFile(settings.shards, settings.region);
   checkRegion(settings.region, shardsFile.places);
   checkRole(settings.role, shardsFile.shards);

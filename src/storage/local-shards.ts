@@ -1,6 +1,9 @@
 /** Prepares this process for local shards: the shards that are not shared, and live in its data folder. */
+import { chmodSync, statfsSync, statSync } from 'node:fs';
+import { join } from 'node:path';
 import type { ShardSettings } from '../platform/config/shards.ts';
 import type { Log } from '../platform/log.ts';
+import { checkNotOnNetwork } from './embedded/file-system.ts';
 import { FolderGuard } from './embedded/folder-guard.ts';
 import { type FolderLock, lockFolder } from './embedded/folder-lock.ts';
 import { SnapshotPins } from './embedded/snapshot-pins.ts';
@@ -9,6 +12,8 @@ import { isSharedShard } from './engines.ts';
 /** libuv's default and maximum number of pool threads. */
 const POOL_THREADS_DEFAULT = 4;
 const POOL_THREADS_MAX = 1_024;
+/** The permissions of users outside a file's group. */
+const OTHERS = 0o007;
 
 /** Locks the data folder to this process, but only once the process has a local shard. */
 export class DataFolderLock {
@@ -31,11 +36,26 @@ export class DataFolderLock {
     return this.pins?.failedPolls ?? 0;
   }
 
-  /** Call this before opening any of the shards. @throws FolderLockError */
+  /** Call this before opening any of the shards. @throws FolderLockError, ConfigError */
   acquireFor(shards: readonly ShardSettings[]): void {
     if (shards.every(isSharedShard)) return;
     this.lock ??= lockFolder(this.folder);
+    checkNotOnNetwork(this.folder, statfsSync(this.folder).type);
+    for (const shard of shards) if (!isSharedShard(shard)) this.hideFromOthers(join(this.folder, shard.name));
     this.pins ??= new SnapshotPins(this.folder, this.log);
+  }
+
+  /** A shard has lock tokens. Versions up to 0.11.0 let every user read it, if the data folder existed already. */
+  private hideFromOthers(folder: string): void {
+    try {
+      const { mode = 0 } = statSync(folder, { throwIfNoEntry: false }) ?? {};
+      if (mode & OTHERS) chmodSync(folder, mode & ~OTHERS);
+    } catch (err) {
+      this.log.warn(
+        { err, folder },
+        "other users may be able to read this shard's lock tokens: run chmod o-rwx",
+      );
+    }
   }
 
   /** Guards the files of these shards against deletion, and no others. Call `acquireFor` first. */

@@ -167,8 +167,7 @@ test.skipIf(redisMissing)('one process with a Redis that requires TLS and a pass
   const server = await startRedis(own.path, [...flags, ...files]);
   const holdfast = await startHoldfast({
     folder: own.path,
-    args: ['--redis', `rediss://:geheim@localhost:${port}`],
-    env: { NODE_EXTRA_CA_CERTS: ca },
+    env: { HOLDFAST_REDIS: `rediss://:geheim@localhost:${port}`, NODE_EXTRA_CA_CERTS: ca },
   });
   try {
     await until(() => expect(holdfast.output).toContain('cached reads are kept in Redis'));

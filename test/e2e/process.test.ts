@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { writeFile } from 'node:fs/promises';
+import { chmod, mkdir, stat, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -76,11 +76,31 @@ describe('a failed start', () => {
     expect(server.output).not.toContain('a cluster of its own');
   });
 
-  test('settings for peers with embedded shards cause a warning', async () => {
+  test('settings for peers start no new cluster without --shards, and cause a warning in an old one', async () => {
     const key = join(stage.folder, 'cluster-key');
     await writeFile(key, 'k'.repeat(32), { mode: 0o600 });
-    const server = await stage.start({ args: ['--cluster-key', key] });
+    const args = ['--data', 'rebuilt', '--cluster-key', key];
+    for (let start = 0; start < 2; start++) {
+      const rejected = await stage.spawn({ args });
+      await expect(rejected.listening()).rejects.toThrow();
+      expect((await rejected.ended).code).toBe(78);
+      expect(rejected.output).toContain('--cluster-key is set, but --shards is not');
+    }
+    await (await stage.start({ args: args.slice(0, 2) })).stop();
+    const server = await stage.start({ args });
     await server.stop();
     expect(server.output).toMatch(/--cluster-key is set, but all shards are embedded.*--shards/);
+  });
+
+  test('other users cannot read a shard in a data folder that is open to them', async () => {
+    const shard = join(stage.folder, 'open', 's0');
+    await mkdir(join(stage.folder, 'open'), { mode: 0o755 });
+    const modeAfterStart = async (): Promise<number> => {
+      await (await stage.start({ args: ['--data', 'open'] })).stop();
+      return (await stat(shard)).mode & 0o777;
+    };
+    expect(await modeAfterStart()).toBe(0o700);
+    await chmod(shard, 0o755);
+    expect(await modeAfterStart()).toBe(0o750);
   });
 });

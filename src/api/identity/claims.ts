@@ -60,8 +60,8 @@ function claimOf(value: unknown, path: string): unknown {
 }
 
 /**
- * Substitutes each `${claim}`. The claim must be a number or a non-empty string: with an empty claim, a
- * prefix such as `${team}` would allow all names.
+ * Substitutes each `${claim}`. The claim must be a number or a non-empty string: all callers
+ * with an empty claim would share their principal, namespace or names.
  */
 function fillTemplate(template: string, claims: Claims, bytesMax: number): string {
   const text = template.replaceAll(/\$\{([^}]*)\}/g, (_, name: string) => {

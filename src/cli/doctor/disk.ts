@@ -11,6 +11,7 @@ import type { ShardSettings } from '../../platform/config/shards.ts';
 import { Check, type Finding, median, timesOf } from '../../platform/finding.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { diskSpaceOf } from '../../storage/embedded/disk-space.ts';
+import { fileSystemOf, LOCAL_DISK } from '../../storage/embedded/file-system.ts';
 import { lockFolder } from '../../storage/embedded/folder-lock.ts';
 import { checkLmdbFolder } from '../../storage/embedded/maintenance.ts';
 import { maintenanceOf } from '../../storage/maintenance-engines.ts';
@@ -21,28 +22,6 @@ const SYNCS = 20;
 const SLOW_SYNC_MS = 10;
 /** Space for a shard's journal and the pages that LMDB has not reused yet. */
 const SHARD_BYTES = 128 * MIB;
-const LOCAL_DISK = 'put the folder on a local disk or a persistent block volume';
-
-type Kind = 'local' | 'network' | 'volatile' | 'unknown';
-
-/** By the magic number that statfs(2) reports on Linux. */
-const FILE_SYSTEMS: ReadonlyMap<number, readonly [name: string, kind: Kind]> = new Map([
-  [0xef53, ['ext4', 'local']],
-  [0x58465342, ['XFS', 'local']],
-  [0x9123683e, ['Btrfs', 'local']],
-  [0x2fc12fc1, ['ZFS', 'local']],
-  [0x6969, ['NFS', 'network']],
-  [0x517b, ['SMB', 'network']],
-  [0xff534d42, ['SMB', 'network']],
-  [0xfe534d42, ['SMB', 'network']],
-  [0x00c36400, ['CephFS', 'network']],
-  [0x01021997, ['9p', 'network']],
-  [0x786f4256, ['vboxsf', 'network']],
-  [0x65735546, ['FUSE', 'unknown']],
-  [0x01021994, ['tmpfs', 'volatile']],
-  [0x858458f6, ['ramfs', 'volatile']],
-  [0x794c7630, ['overlayfs', 'volatile']],
-]);
 
 export async function checkDisks(settings: Settings, shards: readonly ShardSettings[]): Promise<Finding[]> {
   const { data, audit, auditMib } = settings;
@@ -83,7 +62,7 @@ async function checkFolder(folder: string, neededBytes: number): Promise<Finding
     const { type } = await statfs(scratch);
     return [
       space,
-      checkFileSystem(named('file-system'), process.platform === 'linux' ? type : 0, hasStore),
+      checkFileSystem(named('file-system'), type, hasStore),
       await checkSync(named('fsync'), join(scratch, 'probe'), hasStore),
     ];
   });
@@ -119,9 +98,9 @@ function checkSpace(check: Check, free: number, needed: number): Finding {
 }
 
 export function checkFileSystem(check: Check, type: number, hasStore: boolean): Finding {
-  const [name, kind] = FILE_SYSTEMS.get(type >>> 0) ?? ['not a known network file system', 'local'];
+  const [name, kind] = fileSystemOf(type);
   if (!hasStore || kind === 'local') return check.ok(name);
-  if (kind === 'network')
+  if (kind === 'network' || kind === 'guest')
     return check.fail(`${name} is a network file system, which can corrupt the store`, LOCAL_DISK);
   if (kind === 'unknown')
     return check.warn(`${name} may not keep memory maps and locks consistent`, LOCAL_DISK);

@@ -8,7 +8,7 @@ import type { Settings } from '../../platform/config/settings.ts';
 import { readShardsFile, type ShardSettings, type ShardsFile } from '../../platform/config/shards.ts';
 import { Check, type Finding } from '../../platform/finding.ts';
 import { validityOf } from '../../platform/secrets/validity.ts';
-import { defaultShardsIn } from '../../storage/default-shards.ts';
+import { defaultShardsOfServer } from '../../storage/default-shards.ts';
 import { maintenanceOf } from '../../storage/maintenance-engines.ts';
 import { checkLimits } from './limits.ts';
 import type { Setup } from './setup.ts';
@@ -57,13 +57,11 @@ export async function checkFiles({ settings, isServer }: Setup, now: number): Pr
   return { findings, shards, file };
 }
 
-function checkShardsFile(
-  { shards: path, data, region, role }: Settings,
-  findings: Finding[],
-): ShardsFile | undefined {
+function checkShardsFile(settings: Settings, findings: Finding[]): ShardsFile | undefined {
+  const { shards: path, region, role } = settings;
   const check = new Check('files.shards', path);
   try {
-    const file = path === undefined ? defaultShardsIn(data) : readShardsFile(path, region);
+    const file = path === undefined ? defaultShardsOfServer(settings) : readShardsFile(path, region);
     checkRegion(region, file.places);
     checkRole(role, file.shards);
     findings.push(check.ok(file.shards.map(({ name, engine }) => `${name} (${engine})`).join(', ')));

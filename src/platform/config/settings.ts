@@ -429,7 +429,13 @@ const TABLE: readonly Setting[] = [
     'none',
     { isPath: true },
   ),
-  setting('redis', '<url>', parsed(REDIS_URLS, parseRedisUrl), 'Redis server for cached reads', 'none'),
+  setting(
+    'redis',
+    '<url>',
+    parsed(REDIS_URLS, parseRedisUrl),
+    'Redis server for cached reads; with a password, use HOLDFAST_REDIS',
+    'none',
+  ),
   setting(
     'cache-check',
     '<share>',
@@ -658,6 +664,10 @@ function checkTogether(values: ReadonlyMap<string, unknown>, sources: ReadonlyMa
   }
   if ([...values.keys()].some((name) => name.startsWith('kafka-')) && !values.has('kafka'))
     reject('kafka', BROKERS);
+  if (sources.get('redis') === '--redis' && (values.get('redis') as RedisAddress).password !== '')
+    throw new ConfigError(
+      '--redis has a password, which other users can see in a flag. Set HOLDFAST_REDIS instead',
+    );
   if (values.has('tls-cert') && !values.has('tls-key')) reject('tls-key', 'the key file of tls-cert');
   if (values.has('tls-key') && !values.has('tls-cert')) reject('tls-cert', 'the certificate file of tls-key');
 }

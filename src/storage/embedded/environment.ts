@@ -149,7 +149,7 @@ export class Environment {
     this.lockReleases = lockReleases;
     this.disk = new DiskGuard(folder);
     const isNew = !hasDataFile(folder);
-    if (isNew) mkdirSync(folder, { recursive: true });
+    if (isNew) mkdirSync(folder, { recursive: true, mode: 0o700 });
     if (isMainThread && !checked.has(folder)) this.checkFiles(isNew);
     const mustLock = isMainThread && !readOnly;
     // Opening a shard that another process uses would reset that process's mutexes.

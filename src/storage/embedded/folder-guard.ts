@@ -91,7 +91,7 @@ export class FolderGuard {
     const [file, staging] = [dataFileOf(folder), join(folder, 'saving')];
     const isOverwritten = shard.dataFileState() === 'overwritten';
     this.lock.acquire();
-    mkdirSync(folder, { recursive: true });
+    mkdirSync(folder, { recursive: true, mode: 0o700 });
     const release = lockShardPath(folder);
     try {
       // If the process dies from here on, the next start finds an empty shard, and not an older one.

@@ -96,9 +96,9 @@ describe('grantsOf', () => {
   });
 
   test('a token is rejected if a claim would widen or break the rule', () => {
-    const rule: Rule = { namespace: '${tenant}', prefixes: ['${team}'], rights: ['lock'] };
+    const rule: Rule = { namespace: '${tenant}', prefixes: ['${team}/'], rights: ['lock'] };
     const sound = { sub: 's', tenant: 't', team: 'a' };
-    expect(grants([rule], sound)).toMatchObject({ prefixes: ['a'] });
+    expect(grants([rule], sound)).toMatchObject({ prefixes: ['a/'] });
     for (const [change, reason] of [
       [{ team: '' }, 'its claim team is missing, or neither a string nor a number'],
       [{ team: undefined }, 'its claim team is missing'],

@@ -21,7 +21,7 @@ describe.skipIf(redisMissing)('holdfast doctor with Redis', () => {
     });
     const reports = await Promise.all(
       ['full:sesame', 'plain:sesame', 'full:sesame2'].map((login) =>
-        doctor(['--redis', `redis://${login}@127.0.0.1:${server.port}`], folder),
+        doctor([], folder, { HOLDFAST_REDIS: `redis://${login}@127.0.0.1:${server.port}` }),
       ),
     );
     expect(reports.flatMap((report) => report.lines('redis'))).toEqual(

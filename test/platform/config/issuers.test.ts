@@ -79,10 +79,20 @@ describe('issuers in the keys file', () => {
       'issuers[0].rules[0].rights[0] is "all"; allowed: a list of one or more of',
     ],
     [{ rules: [{ rights: ['lock'], claims: { a: [1] } }] }, 'issuers[0].rules[0].claims.a is [1]'],
+    [
+      { rules: [{ rights: ['lock'], prefixes: ['a/', 'team-${team}'] }] },
+      'prefixes[1] is "team-${team}"; allowed: a prefix with a separator',
+    ],
     [{ audience: [] }, 'issuers[0].audience is []; allowed: the aud claim of the tokens'],
     [{ leewayMs: 300_001 }, 'issuers[0].leewayMs is 300001; allowed: an integer 0–300000'],
   ])('%j is rejected', (change, message) => {
     expect(rejection({ ...GOOD, ...change })).toContain(message);
+  });
+
+  test('do not share their principals by default', () => {
+    const other = { ...GOOD, issuer: 'https://other.example.com' };
+    expect(rejection(GOOD, other)).toContain('issuers[1].principal is missing');
+    expect(read(GOOD, { ...other, principal: 'other:${sub}' })).toHaveLength(2);
   });
 
   test('must not be listed twice', () => {

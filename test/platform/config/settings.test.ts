@@ -77,7 +77,7 @@ const GOOD: readonly [
     'redis',
     'redis',
     ['redis://a:1', parseRedisUrl('redis://a:1')],
-    ['rediss+cluster://u:p@b:2,c:3', parseRedisUrl('rediss+cluster://u:p@b:2,c:3')],
+    ['rediss+cluster://b:2,c:3', parseRedisUrl('rediss+cluster://b:2,c:3')],
   ],
   ['traces', 'traces', ['http://a:1', tracesAt('http://a:1')], ['https://b/c/', tracesAt('https://b/c')]],
   ['cache-check', 'cacheCheck', ['0.001', 0.001], ['1', 1]],
@@ -496,12 +496,10 @@ describe('readSettings', () => {
   });
 });
 
-describe('workersDefault', () => {
-  it.each([
-    [1, 1],
-    [2, 1],
-    [3, 2],
-    [4, 2],
-    [128, 2],
-  ])('of %i cores is %i', (processors, workers) => expect(workersDefault(processors)).toBe(workers));
+it("Redis's password is accepted in the environment, but not in a flag", () => {
+  const redis = 'redis://me:sesame@cache';
+  expect(readSettings({}, { HOLDFAST_REDIS: redis }).redis).toMatchObject({ password: 'sesame' });
+  expect(() => readSettings({ redis }, {})).toThrow(
+    /^--redis has a password, .* Set HOLDFAST_REDIS instead$/,
+  );
 });

@@ -66,6 +66,10 @@ const ALLOWED = `a list of one or more of ${ALGORITHMS.join(', ')}`;
 const CLAIMS = `up to ${LIMITS.ruleClaimsMax} claims, each with a string, a number, true or false`;
 const PREFIXES = `a list of 1–${LIMITS.keyPrefixesMax} prefixes, or none for all names`;
 const TEMPLATE = 'a string in which ${claim} stands for the value of a claim';
+const SEPARATOR =
+  'a prefix with a separator after its last claim, such as ${team}/. Otherwise team a would get the names of team ab';
+const OWN_PRINCIPAL =
+  "a template such as 'sso:${sub}'. With the default, two issuers' callers with the same sub would be one principal";
 const RULES = `a list of 1–${LIMITS.issuerRulesMax} rules`;
 
 const text = (allowed: string): z.ZodString => z.string(allowed).regex(/^[^\p{Cc}\p{Cs}]{1,1024}$/u, allowed);
@@ -77,7 +81,10 @@ const ruleSchema = strict({
     .default({}),
   namespace: text(TEMPLATE).default('default'),
   prefixes: z
-    .array(text(TEMPLATE), PREFIXES)
+    .array(
+      text(TEMPLATE).refine((prefix) => !/\$\{[^}]*\}$/.test(prefix), SEPARATOR),
+      PREFIXES,
+    )
     .min(1, PREFIXES)
     .max(LIMITS.keyPrefixesMax, PREFIXES)
     .optional(),
@@ -96,7 +103,7 @@ export const issuerSchema = strict({
     .min(1, ALLOWED)
     .default([...ALGORITHMS]),
   leewayMs: integer(0, LIMITS.leewayMsMax).default(LEEWAY_MS_DEFAULT),
-  principal: text(TEMPLATE).default('${sub}'),
+  principal: text(TEMPLATE).optional(),
   rules: z.array(ruleSchema, RULES).min(1, RULES).max(LIMITS.issuerRulesMax, RULES),
 });
 
@@ -119,8 +126,11 @@ export function openIssuers(
       );
     }
     known.add(one.issuer);
+    if (one.principal === undefined && parsed.slice(0, i).some(({ principal }) => principal === undefined))
+      throw new ConfigError(`${at}.principal is missing; allowed: ${OWN_PRINCIPAL}`);
+    const { principal = '${sub}' } = one;
     const rules = one.rules.map((rule) => ({ ...rule, prefixes: rule.prefixes }));
-    return { ...one, rules, ...keysOf(one.jwks, path, `${at}.jwks`) };
+    return { ...one, principal, rules, ...keysOf(one.jwks, path, `${at}.jwks`) };
   });
 }
 
