@@ -42,9 +42,9 @@ import { respondWhileStarting } from './api/transports/http/starting.ts';
 import type { WorkerMessage } from './worker/channel/messages.ts';
 import { failureTimes } from './platform/failure-times.ts';
 import { watchDescriptors } from './platform/resources/descriptors.ts';
-import { MemoryLimitWatcher } from './platform/resources/memory-limit.ts';
+import { MemoryLimitWatcher, systemMemoryBytes } from './platform/resources/memory-limit.ts';
 import { stopTimes } from './platform/stop-times.ts';
-import { sizeHeaps } from './platform/v8/heap-sizes.ts';
+import { sizeHeaps, workerHeap } from './platform/v8/heap-sizes.ts';
 import { validateLimits } from './platform/config/limit-relations.ts';
 import { LIMITS } from './platform/limits.ts';
 import { activityOf } from './platform/metrics/activity.ts';
@@ -205,6 +205,7 @@ function prepare(settings: Settings, log: Log, failed: (error: Error) => void): 
       ? new Gateway()
       : new WorkerPool({
           workers: settings.workers,
+          heap: workerHeap(settings.memoryLimitBytes ?? systemMemoryBytes(), settings.workers),
           entry: new URL(`./worker/thread${extname(import.meta.url)}`, import.meta.url).href,
           onFailure: failed,
         });
@@ -399,6 +400,7 @@ function metricsSources(services: Services, writers: readonly WorkerCounters[]):
     unownedSlots: () => core.routing.unowned.count,
     overload: () => core.overload.state,
     health: () => core.health.decision,
+    upgrade: () => ({ isFinal: services.upgrade.isFinal, outdated: services.finalizer.outdated }),
     rejections: () => auth.rejections.entries(),
     leaseRenewalErrors: (shard) => keeper?.renewalErrors(shard) ?? 0,
     backupPollErrors: () => lock.failedBackupPolls,

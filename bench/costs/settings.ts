@@ -18,7 +18,6 @@ const MODES: Readonly<Record<string, Mode>> = {
   secured: { secured: true },
   production: { audit: true, secured: true },
   quorum: { members: 3 },
-  '1-worker': { lanes: 1 },
   '2-workers': { lanes: 2 },
   '8-workers': { lanes: 8 },
   '1-gateway': { gateways: 1 },

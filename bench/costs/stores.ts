@@ -36,7 +36,7 @@ const command = scenarioCommand('stores')
   .option('--ops-per-frame <n>', 'ops per WebSocket frame', number, 64)
   .option('--names <n>', 'distinct locks', number, 131_072)
   .option('--only <what,…>', 'what to measure', namesAmong(STORES), [...STORES])
-  .option('--workers <n>', 'worker threads of Holdfast (default: chosen by Holdfast)', number)
+  .option('--workers <n>', 'worker threads of Holdfast (default: 1)', number)
   .option(
     '--node-args <flags>',
     'Node.js flags for the server, such as --cpu-prof',

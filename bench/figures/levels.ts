@@ -46,8 +46,9 @@ export function readGoals(): Part[] {
   return (['quorum', 'stretch'] as const).map((name) => readResult(name));
 }
 
-export function labelOf({ name, members }: Row): string {
-  return `\`${name}\`${members > 1 ? ` on ${members} members` : ''}`;
+export function labelOf({ name, members, workers = 1 }: Row): string {
+  const setting = workers > 1 ? ` with \`--workers ${workers}\`` : '';
+  return `\`${name}\`${members > 1 ? ` on ${members} members` : ''}${setting}`;
 }
 
 export function profiles(parts: readonly Part[]): string[] {

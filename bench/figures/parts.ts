@@ -103,6 +103,7 @@ function profiles(outcome: Outcome, members = 1) {
     return {
       name,
       members,
+      workers: profile.workers,
       rate: profile.rate,
       figures,
       ceiling,

@@ -28,11 +28,13 @@ const REMEDIES: Readonly<Partial<Record<string, string>>> = {
   wait_timeout: 'If the clients are meant to give up, add "expect: [wait_timeout]" to the workload.',
   not_held: 'Check that the TTL is longer than the time between two ops on a lock.',
 };
+const SECOND_WORKER =
+  'If a worker keeps a core busy and another core is idle, try --workers 2, which is slower at lower loads.';
 /** Embedded shards have one process, so there is no owner, gateway or shard to add. */
 const EMBEDDED_ADVICE: Readonly<Partial<Record<Diagnosis['limit'], string>>> = {
   storage: 'Free some space on the disk of the data folder, or see docs/operating/full.md.',
   commits: 'Put the data folder on a faster disk.',
-  workers: 'Give the server more cores and --workers.',
+  workers: `${SECOND_WORKER} Otherwise give the server faster cores.`,
   'main threads': 'Batch the requests, or give the server faster cores.',
 };
 
@@ -195,7 +197,8 @@ function serverLimit(result: LoadResult, objectiveMs: number, latencyMs: number)
       evidence,
       advice: 'Give etcd a fast disk near the owners. If it has one, add a shard.',
     };
-  if (workerMs > MAIN_WEIGHT * mainMs) return { limit: 'workers', evidence, advice: 'Add an owner.' };
+  if (workerMs > MAIN_WEIGHT * mainMs)
+    return { limit: 'workers', evidence, advice: `Add an owner. ${SECOND_WORKER}` };
   const isBatched = result.protocol !== 'http' && result.opsPerFrame > 1;
   const advice = isBatched
     ? 'Add an owner, or gateways if there are many sockets.'

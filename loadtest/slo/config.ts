@@ -63,7 +63,7 @@ const profileSchema = strict({
   ...sizeShape,
   seconds: seconds.optional(),
   warmupSeconds: seconds.optional(),
-  /** Holdfast's `--workers`. If omitted, Holdfast chooses the number. */
+  /** Holdfast's `--workers`. If omitted, it has its default of one. */
   workers: count.max(LIMITS.workersMax, `at most ${LIMITS.workersMax}`).optional(),
   /** Number of Holdfast processes on the same etcd. The load's sockets are spread over them. */
   servers: count.max(9, 'at most 9').default(1),

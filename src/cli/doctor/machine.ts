@@ -14,6 +14,8 @@ import { MEMORY } from '../capacity/measured.ts';
 const OTHER_FILES = 1_000;
 /** An allowance for the heap and buffers of each worker after the first. */
 const WORKER_BYTES = 64 * 1024 ** 2;
+const SECOND_WORKER =
+  'A second worker pays only if the first keeps a core busy and another core is idle. At lower loads it can halve the rate';
 
 export interface Resources {
   readonly openFiles: number;
@@ -74,11 +76,10 @@ function checkOpenFiles(limit: number): Finding {
 function checkCpu(cores: number, workers: number): Finding {
   const check = new Check('machine.cpu');
   const message = `cores: ${Number(cores.toFixed(2))}, workers: ${workers}`;
-  if (workers <= cores) return check.ok(message);
-  const fewer = Math.max(1, Math.floor(cores) - 1);
+  if (workers <= cores) return check.ok(cores > 2 || workers > 1 ? `${message}. ${SECOND_WORKER}` : message);
   return check.warn(
     `${message}; a process that is throttled pauses, and can lose its leases`,
-    workers > fewer ? `set --workers ${fewer}, or raise the CPU limit` : 'raise the CPU limit to 1 or more',
+    workers > 1 ? 'set --workers 1, or raise the CPU limit' : 'raise the CPU limit to 1 or more',
   );
 }
 

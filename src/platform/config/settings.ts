@@ -9,7 +9,6 @@
  * A relative path in the file is relative to the file; elsewhere to the working
  * directory. An empty environment variable counts as not set.
  */
-import { availableParallelism } from 'node:os';
 import { dirname, resolve } from 'node:path';
 import * as z from 'zod';
 import { parseDuration } from '../duration.ts';
@@ -130,7 +129,8 @@ interface Setting extends SettingRow {
   readonly isPath: boolean;
 }
 
-const WORKERS_DEFAULT_MAX = 2;
+/** A second worker halves each commit, and with it the rate, unless the first one is saturated. */
+const WORKERS = 1;
 const ORIGINS_MAX = 64;
 
 const ORIGINS = `at most ${ORIGINS_MAX} origins such as https://app.example, separated by commas`;
@@ -327,8 +327,8 @@ const TABLE: readonly Setting[] = [
     'workers',
     '<count>',
     integer(1, LIMITS.workersMax),
-    'worker threads that process locks',
-    `cores − 1, 1–${WORKERS_DEFAULT_MAX}`,
+    'worker threads that process locks; a second is slower, unless the first keeps a core busy',
+    String(WORKERS),
   ),
   setting(
     'keys',
@@ -612,7 +612,7 @@ export function readSettings(
     region: value<string | undefined>('region', undefined),
     data: value('data', resolve(DATA)),
     keys: value<string | undefined>('keys', undefined),
-    workers: values.get('role') === 'gateway' ? 0 : value('workers', workersDefault(availableParallelism())),
+    workers: values.get('role') === 'gateway' ? 0 : value('workers', WORKERS),
     allowOrigin: value<readonly string[]>('allow-origin', []),
     allowHost: value<readonly string[]>('allow-host', []),
     log: value<Settings['log']>('log', 'pretty'),
@@ -681,11 +681,6 @@ function kafkaFrom(values: ReadonlyMap<string, unknown>): KafkaSettings | undefi
     keyPath: file('kafka-key'),
     compression: values.get('kafka-compression') as KafkaCompression | undefined,
   });
-}
-
-/** Leaves one core for the main thread, which can feed about two workers. More only make commits smaller. */
-export function workersDefault(processors: number): number {
-  return Math.min(WORKERS_DEFAULT_MAX, Math.max(1, processors - 1));
 }
 
 interface Given {

@@ -197,6 +197,7 @@ it('compares the limits of a container with the workers', () => {
   expect(checkResources(small, 8).map(({ fix }) => fix)).toEqual(matching(/65536/, /--workers 1/, /memory/));
   const large = { openFiles: 65_536, cores: 9, memoryBytes: 2 * GIB };
   expect(checkResources(large, 8).map(({ status }) => status)).toEqual(['ok', 'ok', 'ok']);
+  expect(checkResources(large, 1)[1].message).toContain('A second worker pays only if');
 });
 
 it('rejects network file systems for a store, and warns about volatile ones', () => {

@@ -10,7 +10,6 @@ import {
   environmentName,
   readSettings,
   SETTINGS,
-  workersDefault,
   type Flags,
   type Settings,
 } from '../../../src/platform/config/settings.ts';
@@ -99,8 +98,8 @@ it('reads a memory limit in every usual spelling, and nothing else', () => {
 
 describe('readSettings', () => {
   it('has a default for every setting', () => {
-    const { workers, ...rest } = readSettings({}, {});
-    expect(rest).toEqual({
+    expect(readSettings({}, {})).toEqual({
+      workers: 1,
       port: 7420,
       host: '127.0.0.1',
       front: 'auto',
@@ -134,7 +133,6 @@ describe('readSettings', () => {
       kafka: undefined,
       traces: undefined,
     });
-    expect(workers).toBeGreaterThanOrEqual(1);
   });
 
   it.each([

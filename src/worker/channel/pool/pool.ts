@@ -14,11 +14,10 @@
  * does its I/O.
  */
 import { setImmediate as turn } from 'node:timers/promises';
-import type { TransferListItem } from 'node:worker_threads';
+import type { ResourceLimits, TransferListItem } from 'node:worker_threads';
 import { Piscina, queueOptionsSymbol } from 'piscina';
 import type { Quota } from '../../../platform/config/access/allowances.ts';
 import { type EvictionCause, WorkerCounters } from '../../../platform/metrics/counters.ts';
-import { WORKER_HEAP } from '../../../platform/v8/heap-sizes.ts';
 import { endWarmUp } from '../../../platform/v8/warm-up.ts';
 import { Buffers } from '../buffers.ts';
 import { MainEnd } from '../channel.ts';
@@ -28,6 +27,7 @@ import { within } from '../../../platform/clock.ts';
 
 export interface PoolSettings {
   readonly workers: number;
+  readonly heap: ResourceLimits;
   /** URL of the worker's file, whose default export runs WorkerTasks. */
   readonly entry: string;
   /** A worker died or threw. Called once. */
@@ -75,7 +75,7 @@ export class WorkerPool implements ShardFollower, SlotOwner {
       idleTimeout: Infinity,
       atomics: 'disabled',
       recordTiming: false,
-      resourceLimits: WORKER_HEAP,
+      resourceLimits: settings.heap,
       loadBalancer: (task, threads) => {
         const { worker } = task[queueOptionsSymbol] as WorkerOption;
         return threads.find((thread) => thread.id === this.threads[worker]) ?? null;

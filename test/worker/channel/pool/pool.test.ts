@@ -35,6 +35,7 @@ afterEach(async () => {
 
 async function start(count: number): Promise<WorkerPool> {
   const started = new WorkerPool({
+    heap: {},
     workers: count,
     entry,
     onFailure: (error) => failures.push(error),
