@@ -5,7 +5,6 @@
  */
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { killAtExit } from '../../src/cli/dev/servers/children.ts';
@@ -41,18 +40,6 @@ const SELECTED = ROUTING ? ['TypeScript'] : (process.env['HOLDFAST_TEST_LANGUAGE
 export const LANGUAGES = ALL_LANGUAGES.filter(({ language }) =>
   SELECTED.some((start) => language.startsWith(start)),
 );
-
-/** The languages whose file in pending/ does not list this feature. */
-export function having(feature: string): Language[] {
-  return LANGUAGES.map(({ language }) => language).filter((language) => {
-    const path = join(import.meta.dirname, 'pending', `${language.split(' ')[0].toLowerCase()}.txt`);
-    return !existsSync(path) || !readFileSync(path, 'utf8').split('\n').includes(feature);
-  });
-}
-
-export function isPending(feature: string): boolean {
-  return having(feature).length < LANGUAGES.length;
-}
 
 export type Language = (typeof LANGUAGES)[number]['language'];
 

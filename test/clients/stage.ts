@@ -17,7 +17,6 @@ import {
   type Client,
   type ClientOptions,
   Driver,
-  having,
   type Held,
   type Language,
   LANGUAGES,
@@ -108,15 +107,6 @@ export function scenario(
 ): void {
   if (!LANGUAGES.some(({ language }) => only?.includes(language) ?? true)) return;
   describe.concurrent(title, () => inEachLanguage(play, isSkipped, only));
-}
-
-export function scenarioOf(
-  feature: string,
-  title: string,
-  play: (scene: Scene) => Promise<void>,
-  isSkipped = false,
-): void {
-  scenario(title, play, isSkipped, having(feature));
 }
 
 /** Declares the tests of a scenario in the current suite. */

@@ -10,17 +10,7 @@ import { until } from '../../../harness/patience.ts';
 import { type EtcdCluster, startTestEtcd } from '../../../harness/servers/etcd.ts';
 import { type HoldfastServer, startHoldfast, temporaryFolder } from '../../../harness/servers/holdfast.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
-import {
-  clusterOf,
-  EVENTUALLY,
-  open,
-  scenario,
-  scenarioOf,
-  type Scene,
-  stage,
-  untilQueued,
-  WAIT,
-} from '../stage.ts';
+import { clusterOf, EVENTUALLY, open, scenario, type Scene, stage, untilQueued, WAIT } from '../stage.ts';
 import { Tap } from '../tap.ts';
 
 const BAD_GATEWAY = 'HTTP/1.1 502 Bad Gateway\r\nContent-Length: 0\r\nConnection: close\r\n\r\n';
@@ -167,35 +157,30 @@ scenario('a pinned client rejects another cluster from the start', async (scene)
   await expect(astray.list({})).rejects.toMatchObject({ code: 'unavailable' });
 });
 
-scenarioOf(
-  'cluster',
-  'a new client takes an embedded server only if all its addresses lead to it',
-  async (scene) => {
-    const { name } = scene;
-    const [relay] = await start(scene, Relay, 1);
-    const client = await open(scene, { urls: [other.url, relay.url], timeoutMs: 1_000 });
-    const patient = await open(scene, { urls: [other.url, relay.url] });
-    relay.ownResponse = BAD_GATEWAY;
-    const acquiring = patient.acquire(name);
-    for (const response of [BAD_GATEWAY, undefined]) {
-      relay.ownResponse = response;
-      await until(async () => {
-        const error = await client.acquire(name).catch((reason) => reason);
-        expect(error.code).toBe('unavailable');
-        return error.message.includes('clusterId');
-      }, EVENTUALLY);
-      await expect(client.list({})).rejects.toMatchObject({ code: 'unavailable' });
-    }
-    for (const witness of [scene.witness, otherWitness]) expect((await witness.get(name)).held).toBe(false);
+scenario('a new client takes an embedded server only if all its addresses lead to it', async (scene) => {
+  const { name } = scene;
+  const [relay] = await start(scene, Relay, 1);
+  const client = await open(scene, { urls: [other.url, relay.url], timeoutMs: 1_000 });
+  const patient = await open(scene, { urls: [other.url, relay.url] });
+  relay.ownResponse = BAD_GATEWAY;
+  const acquiring = patient.acquire(name);
+  for (const response of [BAD_GATEWAY, undefined]) {
+    relay.ownResponse = response;
+    await until(async () => {
+      const error = await client.acquire(name).catch((reason) => reason);
+      expect(error.code).toBe('unavailable');
+      return error.message.includes('clusterId');
+    }, EVENTUALLY);
+    await expect(client.list({})).rejects.toMatchObject({ code: 'unavailable' });
+  }
+  for (const witness of [scene.witness, otherWitness]) expect((await witness.get(name)).held).toBe(false);
 
-    relay.toPort = other.port;
-    relay.reset();
-    await (await acquiring).release();
-  },
-);
+  relay.toPort = other.port;
+  relay.reset();
+  await (await acquiring).release();
+});
 
-scenarioOf(
-  'cluster',
+scenario(
   'a new client waits for a slow server on etcd, even if stray servers are the majority',
   async (scene) => {
     const [slow, stray, dead] = await start(scene, Relay, 3);
@@ -211,7 +196,7 @@ scenarioOf(
   etcdMissing,
 );
 
-scenarioOf('old-servers', 'a server with only the first protocol is called too old', async (scene) => {
+scenario('a server with only the first protocol is called too old', async (scene) => {
   const [tap] = await start(scene, Tap, 1);
   tap.isOldServer = true;
   const client = await open(scene, { urls: [tap.url] });

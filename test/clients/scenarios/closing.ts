@@ -2,7 +2,7 @@
 import { expect } from 'vitest';
 import { pause } from '../../../harness/servers/holdfast.ts';
 import { Driver } from '../driver.ts';
-import { scenario, scenarioOf, stage, untilFree, untilQueued, WAIT } from '../stage.ts';
+import { scenario, stage, untilFree, untilQueued, WAIT } from '../stage.ts';
 
 const PATIENTLY = { graceMs: 3_600_000 };
 
@@ -23,31 +23,26 @@ scenario('close waits for holders, and renews their claims meanwhile', async ({ 
   await closing;
 });
 
-scenarioOf(
-  'close',
-  'close returns after two seconds, but a lock in use is renewed until its release',
-  async (scene) => {
-    const { client, relay, witness, name } = scene;
-    const session = await client.session(3_000);
-    const names = [name, `${name}/in-session`];
-    const locks = [await client.acquire(names[0], { ttlMs: 3_000 }), await session.acquire(names[1])];
-    for (const lock of locks) await lock.remainingMs();
-    const startedAt = performance.now();
-    await client.close({});
-    expect(performance.now() - startedAt).toBeGreaterThan(1_900);
-    relay.reset();
-    await pause(3_500);
-    for (const [i, lock] of locks.entries()) {
-      expect((await witness.get(names[i])).held).toBe(true);
-      expect(await lock.lost()).toBe('closed');
-      await expect(lock.release()).rejects.toMatchObject({ code: 'lock_lost', reason: 'closed' });
-      await untilFree(names[i]);
-    }
-  },
-);
+scenario('close returns after two seconds, but a lock in use is renewed until its release', async (scene) => {
+  const { client, relay, witness, name } = scene;
+  const session = await client.session(3_000);
+  const names = [name, `${name}/in-session`];
+  const locks = [await client.acquire(names[0], { ttlMs: 3_000 }), await session.acquire(names[1])];
+  for (const lock of locks) await lock.remainingMs();
+  const startedAt = performance.now();
+  await client.close({});
+  expect(performance.now() - startedAt).toBeGreaterThan(1_900);
+  relay.reset();
+  await pause(3_500);
+  for (const [i, lock] of locks.entries()) {
+    expect((await witness.get(names[i])).held).toBe(true);
+    expect(await lock.lost()).toBe('closed');
+    await expect(lock.release()).rejects.toMatchObject({ code: 'lock_lost', reason: 'closed' });
+    await untilFree(names[i]);
+  }
+});
 
-scenarioOf(
-  'close',
+scenario(
   'a lock in use can be released or kept after close has returned',
   async ({ client, witness, name }) => {
     const locks = [await client.acquire(name), await client.acquire(`${name}/kept`)];
@@ -61,7 +56,7 @@ scenarioOf(
   },
 );
 
-scenarioOf('close', 'a lock that outlasts close does not keep the process alive', async (scene) => {
+scenario('a lock that outlasts close does not keep the process alive', async (scene) => {
   const { driver, witness, name, onTestFinished } = scene;
   const leaving = new Driver(driver.language, stage.caFile);
   onTestFinished(() => leaving.stop());

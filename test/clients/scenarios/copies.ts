@@ -1,13 +1,13 @@
 /** Requests that are sent twice, and whose first copy arrives late. */
 import { expect } from 'vitest';
 import type { Held } from '../driver.ts';
-import { expectEndsFirst, scenario, scenarioOf, tapped, EVENTUALLY, untilQueued, WAIT } from '../stage.ts';
+import { expectEndsFirst, scenario, tapped, EVENTUALLY, untilQueued, WAIT } from '../stage.ts';
 import { until } from '../../../harness/patience.ts';
 
 const SHORT_MS = 300_000;
 const LONG_MS = 3_600_000;
 
-scenarioOf('adopt', "a late renewal of an earlier holder can't shorten an adopted lock", async (scene) => {
+scenario("a late renewal of an earlier holder can't shorten an adopted lock", async (scene) => {
   const { witness, name } = scene;
   const { tap, client } = await tapped(scene);
   const first = await client.acquire(name);
@@ -54,7 +54,7 @@ scenario('a shorter TTL counts before its response, also in a handle', async (sc
   expect(await lock.detach()).toMatchObject({ ttlMs: SHORT_MS, pendingTtlMs: SHORT_MS });
 });
 
-scenarioOf('adopt', 'of two adopters, exactly one gets the lock', async ({ client, witness, name }) => {
+scenario('of two adopters, exactly one gets the lock', async ({ client, witness, name }) => {
   const handle = (await witness.acquire(name)).detach();
   const results = await Promise.allSettled([client.adopt(handle), client.adopt(handle)]);
   const [lock, ...others] = results.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []));
@@ -65,7 +65,7 @@ scenarioOf('adopt', 'of two adopters, exactly one gets the lock', async ({ clien
   await (await client.adopt(await lock.detach())).release();
 });
 
-scenarioOf('adopt', 'an adopt whose response is lost is retried, and gets the lock', async (scene) => {
+scenario('an adopt whose response is lost is retried, and gets the lock', async (scene) => {
   const { witness, name } = scene;
   const { tap, client } = await tapped(scene);
   const handle = (await witness.acquire(name)).detach();

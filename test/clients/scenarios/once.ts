@@ -7,8 +7,8 @@ import { until } from '../../../harness/patience.ts';
 import { pause, startHoldfast } from '../../../harness/servers/holdfast.ts';
 import { holdfast } from '../../cli/command.ts';
 import { useFolder } from '../../folder.ts';
-import { type Client, Driver, isPending } from '../driver.ts';
-import { EVENTUALLY, scenario, scenarioOf, stage, tapped, untilFree, untilQueued } from '../stage.ts';
+import { type Client, Driver } from '../driver.ts';
+import { EVENTUALLY, scenario, stage, tapped, untilFree, untilQueued } from '../stage.ts';
 
 const HOUR_MS = 3_600_000;
 const PATIENTLY = { graceMs: HOUR_MS };
@@ -43,56 +43,47 @@ async function untilClosing(client: Client): Promise<void> {
   );
 }
 
-scenarioOf(
-  'once',
-  'once: after a failure the next caller runs, and the rest stand by',
-  async ({ client, name }) => {
-    const first = await client.once(name, 'monday');
-    await first.started();
-    const second = await client.once(name, 'monday');
-    await untilQueued(name, 1);
-    const third = await client.once(name, 'monday');
-    await untilQueued(name, 2);
-    await first.fail();
-    await expect(first.ran).rejects.toThrow(/the work failed/);
-    await second.started();
-    await second.finish();
-    expect([await second.ran, await third.ran, await runs(client, name, 'monday')]).toEqual([
-      true,
-      false,
-      false,
-    ]);
-    expect(await runs(client, name, 'tuesday')).toBe(true);
-    expect(await firingsOf(name)).toMatchObject([
-      { key: 'tuesday', outcome: 'succeeded', attempts: 1 },
-      { key: 'monday', outcome: 'succeeded', attempts: 2 },
-    ]);
-    const held = await client.list({ prefix: name });
-    expect(held.filter((lock) => lock.name === name || lock.name.includes('monday'))).toEqual([]);
-  },
-);
+scenario('once: after a failure the next caller runs, and the rest stand by', async ({ client, name }) => {
+  const first = await client.once(name, 'monday');
+  await first.started();
+  const second = await client.once(name, 'monday');
+  await untilQueued(name, 1);
+  const third = await client.once(name, 'monday');
+  await untilQueued(name, 2);
+  await first.fail();
+  await expect(first.ran).rejects.toThrow(/the work failed/);
+  await second.started();
+  await second.finish();
+  expect([await second.ran, await third.ran, await runs(client, name, 'monday')]).toEqual([
+    true,
+    false,
+    false,
+  ]);
+  expect(await runs(client, name, 'tuesday')).toBe(true);
+  expect(await firingsOf(name)).toMatchObject([
+    { key: 'tuesday', outcome: 'succeeded', attempts: 1 },
+    { key: 'monday', outcome: 'succeeded', attempts: 2 },
+  ]);
+  const held = await client.list({ prefix: name });
+  expect(held.filter((lock) => lock.name === name || lock.name.includes('monday'))).toEqual([]);
+});
 
-scenarioOf(
-  'once',
-  'once: a caller that stands by does not wait for the next firing',
-  async ({ client, name }) => {
-    const monday = await client.once(name, 'monday');
-    await monday.started();
-    const tuesday = await client.once(name, 'tuesday');
-    await untilQueued(name, 1);
-    const standby = await client.once(name, 'monday');
-    await untilQueued(name, 2);
-    await monday.finish();
-    await tuesday.started();
-    expect([await standby.ran, await runs(client, name, 'monday')]).toEqual([false, false]);
-    await untilQueued(name, 0);
-    await tuesday.finish();
-    expect(await tuesday.ran).toBe(true);
-  },
-);
+scenario('once: a caller that stands by does not wait for the next firing', async ({ client, name }) => {
+  const monday = await client.once(name, 'monday');
+  await monday.started();
+  const tuesday = await client.once(name, 'tuesday');
+  await untilQueued(name, 1);
+  const standby = await client.once(name, 'monday');
+  await untilQueued(name, 2);
+  await monday.finish();
+  await tuesday.started();
+  expect([await standby.ran, await runs(client, name, 'monday')]).toEqual([false, false]);
+  await untilQueued(name, 0);
+  await tuesday.finish();
+  expect(await tuesday.ran).toBe(true);
+});
 
-scenarioOf(
-  'once',
+scenario(
   'once: a wait that ends is no success, and nor is a lost lock',
   async ({ client, witness, name }) => {
     const first = await client.once(name, 'monday');
@@ -109,7 +100,7 @@ scenarioOf(
   },
 );
 
-scenarioOf('once', 'once: a success is forgotten after its keep', async ({ client, name }) => {
+scenario('once: a success is forgotten after its keep', async ({ client, name }) => {
   const first = await client.once(name, 'monday', { keepMs: 1_000 });
   await first.finish();
   expect(await first.ran).toBe(true);
@@ -120,8 +111,7 @@ for (const [when, graceMs] of [
   ['during close', HOUR_MS],
   ['after close has returned', 0],
 ] as const) {
-  scenarioOf(
-    'once',
+  scenario(
     `once: work that finishes ${when}, unaware of it, has succeeded`,
     async ({ client, driver, name }) => {
       const firing = await client.once(name, 'monday');
@@ -143,8 +133,7 @@ for (const [when, graceMs] of [
   );
 }
 
-scenarioOf(
-  'once',
+scenario(
   'once: work that has seen the signal of close has failed, even if it returns',
   async ({ client, name }) => {
     const names = [`${name}/throws`, `${name}/returns`];
@@ -161,7 +150,7 @@ scenarioOf(
   },
 );
 
-scenarioOf('once', 'once: the record survives a lost response', async (scene) => {
+scenario('once: the record survives a lost response', async (scene) => {
   const { tap, client } = await tapped(scene);
   const firing = await client.once(scene.name, 'monday');
   await firing.started();
@@ -173,7 +162,7 @@ scenarioOf('once', 'once: the record survives a lost response', async (scene) =>
   expect(await firing.ran).toBe(true);
 });
 
-scenarioOf('once', 'once: a record that is rejected is an error', async (scene) => {
+scenario('once: a record that is rejected is an error', async (scene) => {
   const { tap, client } = await tapped(scene);
   const firing = await client.once(scene.name, 'monday');
   await firing.started();
@@ -182,27 +171,23 @@ scenarioOf('once', 'once: a record that is rejected is an error', async (scene) 
   await expect(firing.ran).rejects.toMatchObject({ code: 'not_recorded' });
 });
 
-scenarioOf(
-  'once',
-  'once: outages longer than the timeout end neither the wait nor the record',
-  async (scene) => {
-    const { tap, client } = await tapped(scene, 1_000);
-    const outage = async (): Promise<void> => {
-      await pause(1_500);
-      tap.isDown = false;
-    };
-    tap.goDown();
-    const firing = await client.once(scene.name, 'monday');
-    await outage();
-    await Promise.race([firing.started(), firing.ran]);
-    tap.goDown();
-    await firing.finish();
-    await outage();
-    expect(await firing.ran).toBe(true);
-  },
-);
+scenario('once: outages longer than the timeout end neither the wait nor the record', async (scene) => {
+  const { tap, client } = await tapped(scene, 1_000);
+  const outage = async (): Promise<void> => {
+    await pause(1_500);
+    tap.isDown = false;
+  };
+  tap.goDown();
+  const firing = await client.once(scene.name, 'monday');
+  await outage();
+  await Promise.race([firing.started(), firing.ran]);
+  tap.goDown();
+  await firing.finish();
+  await outage();
+  expect(await firing.ran).toBe(true);
+});
 
-scenarioOf('once', 'once: invalid arguments fail before the work', async ({ client, name }) => {
+scenario('once: invalid arguments fail before the work', async ({ client, name }) => {
   const calls = [
     client.once(name, ''),
     client.once(name, 'line\nbreak'),
@@ -214,7 +199,7 @@ scenarioOf('once', 'once: invalid arguments fail before the work', async ({ clie
     await expect(ran).rejects.toMatchObject({ code: 'bad_request' });
 });
 
-scenarioOf('once', 'once: a process that dies at its work leaves the firing to the next', async (scene) => {
+scenario('once: a process that dies at its work leaves the firing to the next', async (scene) => {
   const { client, driver, name, onTestFinished } = scene;
   const doomed = new Driver(driver.language, stage.caFile);
   onTestFinished(() => doomed.stop());
@@ -240,7 +225,7 @@ scenario('a lock that is kept during close stays held', async ({ client, relay, 
     expect((await stage.witness.get(kept)).holders[0].expiresInMs).toBeGreaterThan(HOUR_MS / 2);
 });
 
-describe.skipIf(isPending('once')).concurrent('once between languages', () => {
+describe.concurrent('once between languages', () => {
   test('the clients and the command agree on one firing', async ({ task }) => {
     const name = task.id;
     const clients = await stage.clients();

@@ -4,7 +4,7 @@ import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { describe, expect, test } from 'vitest';
 import { nginxMissing, startNginx } from '../../../harness/servers/nginx.ts';
 import { until } from '../../../harness/patience.ts';
-import type { Client, ClientOptions } from '../driver.ts';
+import { type Client, type ClientOptions, LANGUAGES } from '../driver.ts';
 import { EVENTUALLY, open, scenario, type Scene, stage, untilQueued, WAIT } from '../stage.ts';
 
 type Transport = ClientOptions['transport'];
@@ -27,6 +27,7 @@ async function behindNginx(scene: Caller, transport: Transport, changesPaths: bo
 
 function onEachTransport(title: string, play: (scene: Caller, transport?: Transport) => Promise<void>): void {
   scenario(title, play, nginxMissing);
+  if (!LANGUAGES.some(({ language }) => language === 'TypeScript')) return;
   describe.skipIf(nginxMissing).concurrent(title, () => {
     test('TypeScript over HTTP', ({ task, onTestFinished }) =>
       play({ driver: stage.driverOf('TypeScript'), name: task.id, onTestFinished }, 'http'));

@@ -6,7 +6,7 @@ import { until } from '../../../harness/patience.ts';
 import { type HoldfastServer, startHoldfast } from '../../../harness/servers/holdfast.ts';
 import { holdfast } from '../../cli/command.ts';
 import { Relay } from '../../client/live/relay.ts';
-import { clusterOf, EVENTUALLY, open, scenarioOf, stage } from '../stage.ts';
+import { clusterOf, EVENTUALLY, open, scenario, stage } from '../stage.ts';
 
 let old: HoldfastServer;
 let restored: HoldfastServer;
@@ -31,35 +31,31 @@ afterAll(() => Promise.all([old?.kill(), restored?.kill()]));
 
 for (const isPinned of [true, false]) {
   const which = isPinned ? 'a pinned client' : 'a client';
-  scenarioOf(
-    'restore',
-    `${which} that has seen a restore never uses the server that it replaced`,
-    async (scene) => {
-      const relay = await Relay.start(restored.port);
-      scene.onTestFinished(() => relay.stop());
-      const pin = isPinned && { clusterId: await clusterOf(old) };
-      const client = await open(scene, { urls: [relay.url], timeoutMs: 2_000, ...pin });
-      const read = (): Promise<string> =>
-        client.get(scene.name).then(
-          () => 'served',
-          ({ message }) => message,
-        );
-      await until(async () => (await read()) === 'served', EVENTUALLY);
+  scenario(`${which} that has seen a restore never uses the server that it replaced`, async (scene) => {
+    const relay = await Relay.start(restored.port);
+    scene.onTestFinished(() => relay.stop());
+    const pin = isPinned && { clusterId: await clusterOf(old) };
+    const client = await open(scene, { urls: [relay.url], timeoutMs: 2_000, ...pin });
+    const read = (): Promise<string> =>
+      client.get(scene.name).then(
+        () => 'served',
+        ({ message }) => message,
+      );
+    await until(async () => (await read()) === 'served', EVENTUALLY);
 
-      relay.toPort = old.port;
-      relay.reset();
-      await until(async () => (await read()).includes('older copy'), EVENTUALLY);
-      await expect(client.acquire(scene.name)).rejects.toMatchObject({ code: 'unavailable' });
-      await expect(client.list({})).rejects.toMatchObject({ code: 'unavailable' });
+    relay.toPort = old.port;
+    relay.reset();
+    await until(async () => (await read()).includes('older copy'), EVENTUALLY);
+    await expect(client.acquire(scene.name)).rejects.toMatchObject({ code: 'unavailable' });
+    await expect(client.list({})).rejects.toMatchObject({ code: 'unavailable' });
 
-      relay.toPort = restored.port;
-      relay.reset();
-      await until(async () => (await read()) === 'served', EVENTUALLY);
-    },
-  );
+    relay.toPort = restored.port;
+    relay.reset();
+    await until(async () => (await read()) === 'served', EVENTUALLY);
+  });
 }
 
-scenarioOf('restore', 'a new client that reaches both takes the restored server', async (scene) => {
+scenario('a new client that reaches both takes the restored server', async (scene) => {
   const client = await open(scene, { urls: [old.url, restored.url] });
   await client.acquire(scene.name);
   const state = await fetch(`${restored.url}/v1/locks/${encodeURIComponent(scene.name)}`);
