@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { cover } from '../../../../src/api/multi-step/sessions/cover.ts';
 import { Kind } from '../../../../src/platform/op.ts';
 import { SlotSet } from '../../../../src/platform/slot-set.ts';
-import { OpResponse } from '../../../../src/protocol/binary/response.ts';
+import { OpResponse, ResponseBytes } from '../../../../src/protocol/binary/response.ts';
 import { describeCoverage } from '../../../../src/protocol/binary/session-slots.ts';
 
 const SLOTS = 256;
@@ -21,7 +21,7 @@ it.each(['lowest', 'highest'])(
       receiver.add(leaving);
       const response = new OpResponse();
       describeCoverage(response, { slots: slotsWithOwnerOf(slot), locks: 0 });
-      return { response };
+      return { response, source: new ResponseBytes() };
     };
     const calls: any = {
       clock: { now: () => 0 },
