@@ -203,6 +203,7 @@ function queueNew(decision: Decision, lock: number, op: Op, out: Outcome): void 
   if (slot.isFull) return out.reject('overloaded');
   const row = addNewRow(decision, op, RowKind.waiter);
   effects.queued(slot, row);
+  slot.setGrantedAt(row, op.receivedAt);
   startWaiting(decision, row, op, 0);
   decision.notifyWatchers(row);
   out.queued = waiters + 1;

@@ -107,6 +107,10 @@ export class Slot extends ClaimTable {
   skipped = 0;
   /** Set while a worker serves the slot. Effects that the previous release can't read need a final upgrade. */
   upgrade: { readonly isFinal: boolean } | undefined = undefined;
+  /** Claims and waiters up to this number may be older than their rows say. */
+  untimedUpTo = 0;
+  /** The slot was loaded with times of rows, which proves that the upgrade is final. */
+  hasStoredTimes = false;
   /** Most slots have none. */
   losses: SessionLosses | undefined = undefined;
   private floor: TokenFloor | undefined;
@@ -136,7 +140,7 @@ export class Slot extends ClaimTable {
     this.summary.setFloat64(this.summaryAt + COUNTER, number, true);
   }
 
-  /** The counter when this worker began to serve the slot. The grant times of earlier claims are unknown. */
+  /** The counter when this worker began to serve the slot. The audit trail has no duration for earlier claims. */
   get servedFrom(): number {
     return this.summary.getFloat64(this.summaryAt + SERVED_FROM, true);
   }
@@ -182,6 +186,15 @@ export class Slot extends ClaimTable {
     effects.raised(this, floor);
     this.skipped = floor - this.counter;
     this.counter = floor;
+  }
+
+  markUntimed(number: number): void {
+    this.untimedUpTo = Math.max(this.untimedUpTo, number);
+  }
+
+  /** Whether the age of this claim or waiter is only a lower bound. */
+  isUntimed(row: number): boolean {
+    return this.fencingToken(row) <= this.untimedUpTo;
   }
 
   /** Records whether the slot has had no effect since its last checkpoint began. */

@@ -34,6 +34,16 @@ export const systemClock: Clock = {
   },
 };
 
+/** One reading of both clocks. */
+export interface Moment {
+  readonly now: number;
+  readonly wallMs: number;
+}
+
+export function momentOf(clock: Pick<Clock, 'now' | 'wallMs'>): Moment {
+  return { now: clock.now(), wallMs: clock.wallMs() };
+}
+
 /** Resolves once `delayMs` have passed on `clock`. */
 export function sleep(clock: Clock, delayMs: number): Promise<void> {
   return new Promise((resolve) => clock.after(delayMs, resolve));

@@ -46,10 +46,14 @@ export const holder = all.pick({
 });
 /** A holder in the state of a lock. */
 export const stateHolder = holder.extend({ metadata: CLAIM_FIELDS.metadata });
+const atLeast = z.literal(true).optional().describe('The true time is unknown, and may be longer');
+/** How long the oldest claim of a lock has been held. */
+export const held = z.object({ heldMs: durationMs, heldAtLeast: atLeast });
 /** `waitedMs` is absent while the waiter's client is reconnecting. */
 export const waiter = all
   .pick({ owner: true, mode: true, permits: true, waitedMs: true })
-  .partial({ waitedMs: true });
+  .partial({ waitedMs: true })
+  .extend({ waitedAtLeast: atLeast });
 /** A claim that a verify has found to be current. */
 export const verified = all.pick({ fencingToken: true, expiresInMs: true });
 export const session = all
@@ -58,5 +62,11 @@ export const session = all
 
 export type Holder = Readonly<z.infer<typeof holder>>;
 export type StateHolder = Readonly<z.infer<typeof stateHolder>>;
+export type Held = Readonly<z.infer<typeof held>>;
 export type Waiter = Readonly<z.infer<typeof waiter>>;
 export type Session = Readonly<z.infer<typeof session>>;
+
+/** Returns members of a JSON object. */
+export function renderHeld({ heldMs, heldAtLeast }: Held): string {
+  return `"heldMs":${heldMs}${heldAtLeast ? ',"heldAtLeast":true' : ''}`;
+}

@@ -43,6 +43,9 @@ const acquires = fc
   )
   .map(([labels, mode, ttl]): Values => ({ ...labels, ...mode, ...(ttl ?? { sessionId: TOKEN }) }));
 
+/** Only a waiter of an earlier release has that field (test/worker/ops/claim-ages.test.ts). */
+const timedWaiter = waiter.omit({ waitedAtLeast: true });
+
 type Values = Partial<Record<ClaimField, unknown>>;
 
 /** By schema: the fields that some response had. */
@@ -89,7 +92,7 @@ test('every encoder writes the declared fields', async () => {
     const rival = { name, owner, mode: mode === 'shared' ? 'exclusive' : mode, limit, permits: limit };
     expectFields(holder, (await ask('acquire', rival)).holder, { ...values, owner });
     await ask('acquire', { ...rival, waitMs: LIMITS.waitMsMax });
-    expectFields(waiter, (await ask('get', { name, waiters: true })).waiters[0], { ...times, ...rival });
+    expectFields(timedWaiter, (await ask('get', { name, waiters: true })).waiters[0], { ...times, ...rival });
   }
   for (const [schema, fields] of seen) expect(fields).toEqual(new Set(Object.keys(schema.shape)));
 });

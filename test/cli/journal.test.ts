@@ -84,7 +84,7 @@ describe('holdfast journal dump', () => {
   it('prints readable text, filtered by shard or slot', async () => {
     const all = await dump();
     expect(all.stdout).toMatch(
-      /^s[01] holdfast\/journal\/[0-9a-f]{16}\/\d{12} \(revision \d+\)\n {2}slot=\d+ number=1 granted /m,
+      /^s[01] holdfast\/journal\/[0-9a-f]{16}\/\d{12} \(revision \d+\)\n {2}slot=\d+ number=1 raised .*\n {2}slot=\d+ number=\d{16} granted .* time=/m,
     );
     const one = await dump('--shard', 's0');
     expect(one.stdout).not.toMatch(/^s1/m);

@@ -75,7 +75,7 @@ test('describes waiting, forced release and sessions', () => {
     (call.parameters ?? []).map(({ name, required }) => (required === true ? `${name}!` : name));
   expect(named(lock.post)).toEqual(['Idempotency-Key']);
   expect(named(lock.put)).toEqual(['Holdfast-Lock-Token!']);
-  expect(named(lock.delete)).toEqual(['Holdfast-Lock-Token', 'force', 'reason', 'fencingToken']);
+  expect(named(lock.delete)).toEqual(['Holdfast-Lock-Token', 'outcome', 'force', 'reason', 'fencingToken']);
   expect(Object.keys(document.paths['/v1/sessions/{id}'])).toEqual(['parameters', 'put', 'delete', 'get']);
   const { properties } = document.components.schemas.AcquireBody;
   expect(properties?.waitMs).toMatchObject({ minimum: 0, maximum: LIMITS.waitMsMax, default: 0 });

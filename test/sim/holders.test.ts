@@ -133,3 +133,41 @@ it.each(SEEDS)(
     rig.check();
   },
 );
+
+it.each(SEEDS)(
+  "a wide session's renewal reports every lost lock, whoever owns it (seed %i)",
+  async (seed) => {
+    const random = new Random(seed);
+    const rig = await WorkerRig.begin(seed);
+    startNext(rig);
+    const [session, ttlMs] = ['uuid:session', 60_000];
+    // The session's home has moved, so it doesn't know when the session was last intact.
+    const renewal = {
+      kind: 'stubRenew',
+      slot: SLOT,
+      name: '',
+      session,
+      ttlMs,
+      fencingToken: 2 ** 32 - 1,
+    } as const;
+    const renew = async (): Promise<ParsedResponse> => {
+      for (let faults = random.below(3); faults > 0; faults--) await disturb(rig, random);
+      return settle(rig, { ...renewal, flags: ['wholeTerm', 'opensPlace', 'wantsForced'] });
+    };
+    const isLost = ({ detail }: ParsedResponse): boolean => detail.charCodeAt(0) === 1;
+    const acquire = (name: string) => settle(rig, claim(name, { name, session, ttlMs, flags: ['newStub'] }));
+    await acquire('kept');
+    for (const name of ['a', 'b', 'c']) {
+      const { fencingToken } = await acquire(name);
+      await settle(rig, { kind: 'force', slot: SLOT, name, metadata: 'test' });
+      const response = await renew();
+      expect([isLost(response), response.forced]).toEqual([false, expect.arrayContaining([fencingToken])]);
+    }
+    await rig.run(2 * ttlMs);
+    (await ownerOf(rig)).killWithLease();
+    startNext(rig);
+    await rig.run(ttlMs);
+    expect(isLost(await renew())).toBe(true);
+    rig.check();
+  },
+);

@@ -4,7 +4,7 @@ import type { Layout } from './fitting.ts';
 import { type ListedLock, lockPages } from './lock-pages.ts';
 import { isTerminal, type Row, terminalWidth, writeJson, writeTable } from './output.ts';
 import { openClient, type ServiceFlags } from './service.ts';
-import { quoted, showDuration } from './text.ts';
+import { type Held, quoted, showDuration, showHeld } from './text.ts';
 
 export interface ListFlags extends ServiceFlags {
   readonly owner?: string;
@@ -24,6 +24,7 @@ export interface VerifyFlags extends ServiceFlags {
 
 const HEADER: Row = ['NAME', 'MODE', 'OWNER', 'FENCING TOKEN', 'EXPIRES IN', 'WAITING'];
 const LAYOUT: Layout = { text: ['NAME', 'OWNER'], optional: ['FENCING TOKEN', 'MODE', 'EXPIRES IN'] };
+const LS_HEADER: Row = [...HEADER, 'HELD FOR'];
 /** `watch` drops the name first, because the user typed it. */
 const WATCH_LAYOUT: Layout = { ...LAYOUT, optional: ['NAME', ...LAYOUT.optional] };
 /** A terminal of this width has space for the date, too. */
@@ -58,6 +59,11 @@ export function rowsOf({
   });
 }
 
+/** A list has the time of each lock's oldest holder, which is the first. */
+function listedRows(lock: ListedLock & Partial<Held>): Row[] {
+  return rowsOf(lock).map((row, i) => [...row, i === 0 ? showHeld(lock) : '']);
+}
+
 export async function get(name: string, flags: ServiceFlags): Promise<void> {
   const state = await openClient(flags).get(name);
   if (flags.json) writeJson(state);
@@ -72,11 +78,11 @@ export async function ls(prefix: string | undefined, flags: ListFlags): Promise<
     for (const state of locks) {
       if (flags.json) process.stdout.write(`${count++ === 0 ? '' : ',\n'}${JSON.stringify(state)}`);
       // A table needs all rows to compute its column widths. A pipe gets each row immediately.
-      else if (isTerminal()) rows.push(...rowsOf(state));
-      else writeTable({ header: HEADER, rows: rowsOf(state) });
+      else if (isTerminal()) rows.push(...listedRows(state));
+      else writeTable({ header: LS_HEADER, rows: listedRows(state) });
     }
   if (flags.json) process.stdout.write(']}\n');
-  else if (isTerminal()) writeTable({ header: HEADER, rows, layout: LAYOUT });
+  else if (isTerminal()) writeTable({ header: LS_HEADER, rows, layout: LAYOUT });
 }
 
 /** Runs until it is interrupted. */

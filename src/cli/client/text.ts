@@ -46,3 +46,13 @@ export function showDuration(ms: number): string {
   }
   return parts.slice(0, 2).join('');
 }
+
+export interface Held {
+  readonly heldMs: number;
+  /** The server doesn't know when the lock was granted. */
+  readonly heldAtLeast?: boolean;
+}
+
+export function showHeld({ heldMs, heldAtLeast }: Partial<Held>): string {
+  return heldMs === undefined ? '' : `${heldAtLeast ? 'at least ' : ''}${showDuration(heldMs)}`;
+}

@@ -5,7 +5,7 @@ import { queryOf, readJson } from '../../client/transport/reading.ts';
 import { clipped, type Layout } from './fitting.ts';
 import { isTerminal, type Row, terminalWidth, textOf, writeJson, writeTable } from './output.ts';
 import { serversOf, serverTooOld, type ServiceFlags } from './service.ts';
-import { showDuration } from './text.ts';
+import { type Held, showHeld } from './text.ts';
 
 export interface TopFlags extends ServiceFlags {
   readonly sort: keyof typeof BY;
@@ -15,12 +15,11 @@ export interface TopFlags extends ServiceFlags {
 }
 
 /** A lock of `/v1/top`. */
-interface BusyLock {
+interface BusyLock extends Held {
   readonly name: string;
   /** `waited` and `taken` count the last `windowMs`. */
   readonly waited: number;
   readonly taken: number;
-  readonly heldMs: number;
   readonly queueLength: number;
   readonly holders: readonly Holder[];
 }
@@ -113,9 +112,9 @@ function screenOf(all: readonly Shown[], warning: string, { sort }: TopFlags): s
   return `${TO_TOP}${CLEAR_BELOW}${heading}${textOf({ header: HEADER, rows: shown, layout })}`;
 }
 
-function rowOf({ name, queueLength, heldMs, changesPerSecond, mode = 'free', ...lock }: Shown): Row {
+function rowOf({ name, queueLength, changesPerSecond, mode = 'free', ...lock }: Shown): Row {
   const { holders, waited, taken } = lock;
-  const held = holders.length === 0 ? '' : showDuration(heldMs);
+  const held = holders.length === 0 ? '' : showHeld(lock);
   const owner = holders[0]?.owner ?? '';
   const rate = changesPerSecond.toFixed(1);
   const events = [String(waited), String(taken)];

@@ -12,7 +12,7 @@
  *       (worker/shard/view/older-copy.ts)
  */
 import { describeDamaged, type OnDamaged } from '../../worker/ownership/takeover/starting-points.ts';
-import type { Clock } from '../../platform/clock.ts';
+import { type Clock, momentOf } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { encodeCheckpoint } from '../../lock/journal/checkpoint.ts';
 import { type Change, eachEntry, type KeyValue, prefixEnd, type ShardStore } from '../../storage/store.ts';
@@ -236,7 +236,7 @@ async function raise(
     const { epoch, modRevision } = locations[next++];
     // Only a wrong clock can give a floor that the counter has already reached.
     slot.counter = slot.counter < floor ? floor : slot.counter + RAISE;
-    const chunks = encodeCheckpoint(slot, LIMITS.checkpointChunkBytes);
+    const chunks = encodeCheckpoint(slot, LIMITS.checkpointChunkBytes, undefined, momentOf(clock));
     const position = { term: id, seq: 0 };
     for (const [chunk, value] of chunks.entries())
       await writer.add([{ put: checkpointKey(slot.number, position, chunk), value }]);

@@ -5,6 +5,7 @@
  *   checkpoint := chunk+
  *   chunk      := version:u8 flags:u8 slot:varint counter:varint index:varint record* crc32:u32
  *   record     := head:u8 body                          head = kind | flags
+ *   times      := wallMs:varint untimedUpTo:varint       first; each claim and waiter then ends with age:varint
  *   claim, waiter, delay := number:varint claim          per lock in this order, sorted by number
  *   stub       := number:varint stub                     a session, or the stub of one or of a batch
  *   left       := leftMs:varint                          the previous record's time left; handover only
@@ -21,6 +22,7 @@
  */
 import { crc32 } from 'node:zlib';
 import { LIMITS } from '../../platform/limits.ts';
+import { GRANTED_UNIT_MS } from '../held-time.ts';
 import { ByteReader, JournalError } from './codec.ts';
 import { SLOT_MAX } from './effects.ts';
 import { readClock, readFiring, readJob } from './job-records.ts';
@@ -44,6 +46,7 @@ export const RecordKind = {
   clock: 12,
   job: 13,
   firing: 14,
+  times: 15,
 } as const;
 /** Flag of `joined`: the slot has locks of the session. */
 export const JOINED_ACTIVE = 0x10;
@@ -52,6 +55,7 @@ export const LAST_CHUNK = 1;
 
 export const CRC_BYTES = 4;
 const CHUNK_INDEX_MAX = 0xffff;
+export const WALL_MS_MAX = 2 ** 48 - 1;
 
 /**
  * Receives the content of a checkpoint, in its order. The record is a cursor: it is
@@ -60,6 +64,8 @@ const CHUNK_INDEX_MAX = 0xffff;
 export interface CheckpointVisitor {
   /** Called first. */
   state(slot: number, counter: number): void;
+  /** The claims and waiters have a `timeMs`. Those up to the number `untimedUpTo` may be older. */
+  times(untimedUpTo: number): void;
   /** Called before the rows that are bound to this session or stub. */
   stub(stub: ClaimRecord): void;
   /** A slot of the last session. */
@@ -85,7 +91,16 @@ export interface CheckpointVisitor {
 /** @throws JournalError; then ignore everything that the visitor has received */
 export function readCheckpoint(chunks: readonly Uint8Array[], visitor: CheckpointVisitor): void {
   if (chunks.length === 0) throw new JournalError('the checkpoint has no chunks', 0);
-  const totals: Totals = { slot: 0, counter: 0, before: 0, claims: 0, ended: 0, keyed: 0, summed: false };
+  const totals: Totals = {
+    slot: 0,
+    counter: 0,
+    wallMs: 0,
+    before: 0,
+    claims: 0,
+    ended: 0,
+    keyed: 0,
+    summed: false,
+  };
   for (let index = 0; index < chunks.length; index++) {
     const reader = openChunk(chunks[index], index === chunks.length - 1);
     const slot = reader.varint('slot', 0, SLOT_MAX);
@@ -137,6 +152,8 @@ function openChunk(chunk: Uint8Array, last: boolean): ByteReader {
 interface Totals {
   slot: number;
   counter: number;
+  /** What the ages count from; 0 = the checkpoint has none. */
+  wallMs: number;
   /** Kind of the previous record. */
   before: number;
   claims: number;
@@ -158,9 +175,9 @@ function readRecord(reader: ByteReader, totals: Totals, visitor: CheckpointVisit
   switch (kind) {
     case RecordKind.claim:
       totals.claims++;
-      return visitor.claim(readNumbered(reader, flags, totals));
+      return visitor.claim(readAged(reader, flags, totals));
     case RecordKind.waiter:
-      return visitor.waiter(readNumbered(reader, flags, totals));
+      return visitor.waiter(readAged(reader, flags, totals));
     case RecordKind.delay:
       return visitor.delay(readNumbered(reader, flags, totals));
     case RecordKind.stub:
@@ -174,32 +191,44 @@ function readRecord(reader: ByteReader, totals: Totals, visitor: CheckpointVisit
         reader.varint('slot', 0, SLOT_MAX),
         flags === 0 ? SessionSlot.pending : SessionSlot.active,
       );
+    default:
+      if (kind !== 0) rejectFlags(reader, flags, headAt);
+      return readFlagless(reader, kind, before, totals, visitor);
+  }
+}
+
+/** Reads the body of a record whose kind has no flags. `before` is the kind of the previous record. */
+function readFlagless(
+  reader: ByteReader,
+  kind: number,
+  before: number,
+  totals: Totals,
+  visitor: CheckpointVisitor,
+): void {
+  const headAt = reader.at - 1;
+  switch (kind) {
+    case RecordKind.times:
+      if (before !== 0) reader.fail('a times record is not the first', headAt);
+      totals.wallMs = reader.varint('wallMs', 1, WALL_MS_MAX);
+      return visitor.times(reader.varint('untimedUpTo', 0, totals.counter));
     case RecordKind.forced:
-      rejectFlags(reader, flags, headAt);
       return visitor.forced(reader.varint('fencingToken', 0, totals.counter));
     case RecordKind.expired:
-      rejectFlags(reader, flags, headAt);
       return visitor.expired(reader.varint('fingerprint', 0, Number.MAX_SAFE_INTEGER));
     case RecordKind.left:
-      rejectFlags(reader, flags, headAt);
       if (!HAVE_TIMES.includes(before))
         reader.fail('a left record does not follow a claim, delay or session', headAt);
       return visitor.left(reader.varint('leftMs', 0, Number.MAX_SAFE_INTEGER));
     case RecordKind.ended:
     case RecordKind.keyed:
-      rejectFlags(reader, flags, headAt);
       return readEnded(reader, kind === RecordKind.keyed, totals, visitor);
     case RecordKind.sum:
-      rejectFlags(reader, flags, headAt);
       return readSum(reader, totals, headAt);
     case RecordKind.clock:
-      rejectFlags(reader, flags, headAt);
       return visitor.clock(readClock(reader));
     case RecordKind.job:
-      rejectFlags(reader, flags, headAt);
       return visitor.job(readJob(reader));
     case RecordKind.firing:
-      rejectFlags(reader, flags, headAt);
       if (before !== kind && before !== RecordKind.job) reader.fail('a firing does not follow a job', headAt);
       return visitor.firing(readFiring(reader, totals.counter));
     default:
@@ -217,7 +246,14 @@ function rejectFlags(reader: ByteReader, flags: number, headAt: number): void {
 
 function readNumbered(reader: ByteReader, flags: number, totals: Totals): ClaimRecord {
   record.fencingToken = reader.varint('fencingToken', 1, totals.counter);
+  record.timeMs = 0;
   readClaim(reader, flags, record);
+  return record;
+}
+
+function readAged(reader: ByteReader, flags: number, totals: Totals): ClaimRecord {
+  readNumbered(reader, flags, totals);
+  if (totals.wallMs !== 0) record.timeMs = totals.wallMs - GRANTED_UNIT_MS * reader.varint('age', 0, 2 ** 32);
   return record;
 }
 

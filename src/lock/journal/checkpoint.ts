@@ -7,6 +7,7 @@
  * missing, damaged, duplicated or foreign chunk.
  */
 import { crc32 } from 'node:zlib';
+import type { Moment } from '../../platform/clock.ts';
 import { ttlPadMs } from '../../platform/limits.ts';
 import {
   CHECKPOINT_VERSION,
@@ -16,7 +17,10 @@ import {
   LAST_CHUNK,
   readCheckpoint,
   RecordKind,
+  WALL_MS_MAX,
 } from './checkpoint-reader.ts';
+import { restoreAge } from './claim-ages.ts';
+import { GRANTED_UNIT_MS, heldSince } from '../held-time.ts';
 import { ByteWriter, JournalError } from './codec.ts';
 import type { EndedTokens } from '../table/ended-tokens.ts';
 import { writeFiring, writeJob } from './job-records.ts';
@@ -38,8 +42,8 @@ import type { Slot } from '../slot.ts';
 import { addDelay, recordForced, setSessionSlot } from '../transitions.ts';
 
 const CHUNK_HEAD_BYTES_MAX = 2 + 3 + 8 + 4;
-/** A claim and the time that it has left. */
-const RECORD_BYTES_MAX = 1 + 8 + Math.max(CLAIM_BYTES_MAX, STUB_BYTES_MAX) + 1 + 8;
+/** A claim, its age and the time that it has left. */
+const RECORD_BYTES_MAX = 1 + 8 + Math.max(CLAIM_BYTES_MAX, STUB_BYTES_MAX) + 5 + 1 + 8;
 /** A smaller chunk could not hold every record. */
 export const CHUNK_BYTES_MIN = CHUNK_HEAD_BYTES_MAX + RECORD_BYTES_MAX + CRC_BYTES;
 
@@ -50,6 +54,8 @@ type CopyChunk = (chunk: Uint8Array) => Uint8Array;
 
 class ChunkWriter {
   readonly chunks: Uint8Array[] = [];
+  /** The monotonic ms up to which the ages of rows count; undefined: they are not written. */
+  agesAt: number | undefined = undefined;
   private readonly slot: Pick<Slot, 'number' | 'counter'>;
   private readonly writer: ByteWriter;
   private readonly full: number;
@@ -105,16 +111,20 @@ class ChunkWriter {
  * @param handOverAt set when the slot is handed over: monotonic ms from which the time
  *   left of each claim counts. A claim whose grant or renewal is not committed yet has
  *   its full time left
+ * @param moment without it, or before the upgrade is final, the rows lose their ages
  * @param copy copies each chunk out of the memory in which the next one is written
  */
 export function encodeCheckpoint(
   slot: Slot,
   chunkBytes: number,
   handOverAt?: number,
+  moment?: Moment,
   copy: CopyChunk = (chunk) => chunk.slice(),
 ): Uint8Array[] {
   if (handOverAt !== undefined) slot.dropOldTimes();
   const chunks = new ChunkWriter(slot, chunkBytes, copy);
+  if (moment !== undefined && slot.count > 0 && (slot.hasStoredTimes || slot.upgrade?.isFinal))
+    putTimes(chunks, slot, moment);
   let claims = 0;
   const extras = slot.hasExtras ? slot.extras : undefined;
   for (const row of extras?.sessionSlots.keys() ?? []) putStub(chunks, slot, row, handOverAt);
@@ -139,6 +149,14 @@ export function encodeEmptyCheckpoint(number: number, counter: number): Uint8Arr
   writer.varint(0);
   writer.varint(0);
   return chunks.finish()[0];
+}
+
+function putTimes(chunks: ChunkWriter, slot: Slot, { now, wallMs }: Moment): void {
+  const writer = chunks.record();
+  writer.u8(RecordKind.times);
+  writer.varint(Math.min(WALL_MS_MAX, Math.max(1, Math.floor(wallMs))));
+  writer.varint(slot.untimedUpTo);
+  chunks.agesAt = now;
 }
 
 function putStub(chunks: ChunkWriter, slot: Slot, row: number, handOverAt?: number): void {
@@ -184,6 +202,8 @@ function putRow(chunks: ChunkWriter, kind: number, slot: Slot, row: number, hand
   writer.u8(kind | claimFlags(slot, row));
   writer.varint(slot.claims.fencingToken(row));
   writeClaim(writer, slot, row);
+  if (chunks.agesAt !== undefined && kind !== RecordKind.delay)
+    writer.varint(Math.floor(heldSince(slot.grantedAt(row), chunks.agesAt) / GRANTED_UNIT_MS));
   if (slot.claims.hasOwnTime(row)) putLeft(writer, slot, row, handOverAt);
 }
 
@@ -234,25 +254,34 @@ function putEnded(chunks: ChunkWriter, kind: number, ended: EndedTokens, table: 
  * @param direct the slot was handed directly to this owner, and nothing happened since:
  *   claims keep the time that they had left, counted from `now`. No other owner may use
  *   these times, because an owner in between may have renewed the claims
+ * @param wallMs the wall clock at `now`
  * @throws JournalError; the slot must not be used then
  */
-export function loadCheckpoint(slot: Slot, chunks: readonly Uint8Array[], now: number, direct = false): void {
+export function loadCheckpoint(
+  slot: Slot,
+  chunks: readonly Uint8Array[],
+  now: number,
+  direct = false,
+  wallMs = now,
+): void {
   if (slot.counter !== 0 || slot.claims.count !== 0)
     throw new RangeError('cannot load a checkpoint into a slot that is in use');
-  readCheckpoint(chunks, new Loader(slot, now, direct));
+  readCheckpoint(chunks, new Loader(slot, { now, wallMs }, direct));
 }
 
 class Loader implements CheckpointVisitor {
   private readonly slot: Slot;
   private readonly now: number;
+  private readonly wallMs: number;
   private readonly direct: boolean;
   /** The row that was loaded last. */
   private row = 0;
   private lastJob: JobRecord | undefined;
 
-  constructor(slot: Slot, now: number, direct: boolean) {
+  constructor(slot: Slot, { now, wallMs }: Moment, direct: boolean) {
     this.slot = slot;
     this.now = now;
+    this.wallMs = wallMs;
     this.direct = direct;
   }
 
@@ -260,6 +289,10 @@ class Loader implements CheckpointVisitor {
     if (number !== this.slot.number)
       throw new JournalError(`checkpoint is of slot ${number}, expected slot ${this.slot.number}`, 0);
     this.slot.counter = counter;
+  }
+
+  times(untimedUpTo: number): void {
+    this.slot.markUntimed(untimedUpTo);
   }
 
   stub(stub: ClaimRecord): void {
@@ -332,6 +365,7 @@ class Loader implements CheckpointVisitor {
     if (typeof loaded === 'string')
       throw new JournalError(`claim ${record.fencingToken} ${loaded}`, record.keyAt);
     this.row = loaded;
+    restoreAge(this.slot, loaded, record.timeMs, this.now, this.wallMs);
     if (!claims.isContended(loaded)) return;
     const follows =
       before !== 0 &&

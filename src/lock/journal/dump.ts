@@ -63,32 +63,39 @@ export interface StubDescription {
   readonly principalLost?: true;
 }
 
-export type EffectDescription = { readonly slot: number; readonly number: number } & (
-  | ({ readonly effect: 'granted'; readonly fencingToken: number } & ClaimDescription)
-  | ({ readonly effect: 'queued' } & ClaimDescription)
-  | { readonly effect: 'raised'; readonly to: number }
-  | { readonly effect: 'forgotten'; readonly sessionFingerprint: number }
-  | ({ readonly effect: 'opened' } & StubDescription)
-  | ({ readonly effect: 'jobs' } & JobsDescription)
-  | ({ readonly fencingToken: number; readonly hash: string } & (
-      | { readonly effect: 'renewed'; readonly ttlMs: number; readonly metadata?: string }
-      | { readonly effect: 'ended' | 'withdrawn' | 'closed'; readonly reason: string }
-      | { readonly effect: 'adopted'; readonly ttlMs: number; readonly tokenFingerprint: string }
-      | { readonly effect: 'promoted' | 'confirmed' | 'downgraded' }
-      | {
-          readonly effect: 'cleared';
-          readonly all: boolean;
-          readonly reason?: string;
-          readonly principal?: string;
-        }
-      | { readonly effect: 'joined'; readonly sessionSlot: number; readonly state: string }
-    ))
-);
+/** When an effect was committed, or a row was granted or queued. */
+interface Timed {
+  readonly time?: string;
+}
+
+export type EffectDescription = { readonly slot: number; readonly number: number } & Timed &
+  (
+    | ({ readonly effect: 'granted'; readonly fencingToken: number } & ClaimDescription)
+    | ({ readonly effect: 'queued' } & ClaimDescription)
+    | { readonly effect: 'raised'; readonly to: number }
+    | { readonly effect: 'forgotten'; readonly sessionFingerprint: number }
+    | ({ readonly effect: 'opened' } & StubDescription)
+    | ({ readonly effect: 'jobs' } & JobsDescription)
+    | ({ readonly fencingToken: number; readonly hash: string } & (
+        | { readonly effect: 'renewed'; readonly ttlMs: number; readonly metadata?: string }
+        | { readonly effect: 'ended' | 'withdrawn' | 'closed'; readonly reason: string }
+        | { readonly effect: 'adopted'; readonly ttlMs: number; readonly tokenFingerprint: string }
+        | { readonly effect: 'promoted' | 'confirmed' | 'downgraded' }
+        | {
+            readonly effect: 'cleared';
+            readonly all: boolean;
+            readonly reason?: string;
+            readonly principal?: string;
+          }
+        | { readonly effect: 'joined'; readonly sessionSlot: number; readonly state: string }
+      ))
+  );
 
 export type CheckpointDescription =
   | { readonly record: 'state'; readonly slot: number; readonly counter: number }
-  | ({ readonly record: 'claim' | 'delay'; readonly fencingToken: number } & ClaimDescription)
-  | ({ readonly record: 'waiter'; readonly number: number } & ClaimDescription)
+  | ({ readonly record: 'claim' | 'delay'; readonly fencingToken: number } & ClaimDescription & Timed)
+  | ({ readonly record: 'waiter'; readonly number: number } & ClaimDescription & Timed)
+  | { readonly record: 'times'; readonly untimedUpTo: number }
   | ({ readonly record: 'stub'; readonly number: number } & StubDescription)
   | { readonly record: 'joined'; readonly sessionSlot: number; readonly state: string }
   | ({ readonly record: 'clock' | 'job' | 'firing' } & JobsDescription)
@@ -100,7 +107,9 @@ export type CheckpointDescription =
 /** Describes the effects of one entry, which is the value of a `journal/…` key. @throws JournalError */
 export function describeEntry(bytes: Uint8Array): EffectDescription[] {
   const effects: EffectDescription[] = [];
-  readEffects(bytes, 0, bytes.length, (effect) => effects.push(describeEffect(effect)));
+  readEffects(bytes, 0, bytes.length, (effect) =>
+    effects.push({ ...describeEffect(effect), ...timeOf(effect) }),
+  );
   return effects;
 }
 
@@ -108,16 +117,22 @@ export function describeEntry(bytes: Uint8Array): EffectDescription[] {
 export function describeCheckpoint(chunks: readonly Uint8Array[]): CheckpointDescription[] {
   const records: CheckpointDescription[] = [];
   const numbered = (record: 'claim' | 'delay', claim: ClaimRecord) =>
-    records.push({ record, fencingToken: claim.fencingToken, ...describeClaim(claim) });
+    records.push({ record, fencingToken: claim.fencingToken, ...describeClaim(claim), ...timeOf(claim) });
   readCheckpoint(chunks, {
     state: (slot, counter) => records.push({ record: 'state', slot, counter }),
+    times: (untimedUpTo) => records.push({ record: 'times', untimedUpTo }),
     stub: (stub) => records.push({ record: 'stub', number: stub.fencingToken, ...describeStub(stub) }),
     joined: (sessionSlot, state) => records.push({ record: 'joined', sessionSlot, state: stateName(state) }),
     forced: (fencingToken) => records.push({ record: 'forced', fencingToken }),
     expired: (sessionFingerprint) => records.push({ record: 'expired', sessionFingerprint }),
     claim: (claim) => numbered('claim', claim),
     waiter: (claim) =>
-      records.push({ record: 'waiter', number: claim.fencingToken, ...describeClaim(claim) }),
+      records.push({
+        record: 'waiter',
+        number: claim.fencingToken,
+        ...describeClaim(claim),
+        ...timeOf(claim),
+      }),
     delay: (claim) => numbered('delay', claim),
     clock: (clockMs) => records.push({ record: 'clock', clockMs }),
     job: (job) => records.push({ record: 'job', ...describeJob(job) }),
@@ -127,6 +142,10 @@ export function describeCheckpoint(chunks: readonly Uint8Array[]): CheckpointDes
       records.push({ record: keyed ? 'keyed' : 'ended', tokenFingerprint: hex(high) + hex(low), ageMs }),
   });
   return records;
+}
+
+function timeOf({ timeMs }: ClaimRecord): Timed {
+  return timeMs === 0 ? {} : { time: new Date(timeMs).toISOString() };
 }
 
 function describeEffect(effect: Effect): EffectDescription {

@@ -3,7 +3,7 @@
  * replay applies them.
  */
 import { copyWords, viewOf } from '../../platform/byte-ranges.ts';
-import { type Effect, ENTRY_VERSION } from './effects.ts';
+import { type Effect, ENTRY_VERSION, putTime, TIME_BYTES } from './effects.ts';
 
 /** Entries grow with the list, so a short list stays small. */
 const ENTRY_BYTES_MIN = 512;
@@ -15,10 +15,15 @@ export class EffectList {
   private readonly full: Uint8Array[] = [];
   private open: DataView | undefined;
   private at = 0;
+  /** The last time in the open entry. */
+  private timeMs = 0;
 
-  add({ bytes, at, end }: Effect): void {
+  add({ bytes, at, end, timeMs }: Effect): void {
     const length = end - at;
-    if (this.open === undefined || this.at + length > this.open.byteLength) this.begin(length);
+    if (this.open === undefined || this.at + TIME_BYTES + length > this.open.byteLength)
+      this.begin(TIME_BYTES + length);
+    if (timeMs !== this.timeMs) this.at = putTime(this.open!, this.at, timeMs);
+    this.timeMs = timeMs;
     this.at = copyWords(viewOf(bytes), at, length, this.open!, this.at);
     this.bytes += length;
   }
@@ -33,5 +38,6 @@ export class EffectList {
     this.open = new DataView(new ArrayBuffer(Math.max(size, 1 + length)));
     this.open.setUint8(0, ENTRY_VERSION);
     this.at = 1;
+    this.timeMs = 0;
   }
 }

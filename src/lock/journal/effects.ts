@@ -2,7 +2,8 @@
  * Writes the machine's decisions as bytes: the entries of the journal. docs/internals/journal.md
  * has the full grammar. In short:
  *
- *   entry     := version:u8 effect*
+ *   entry     := version:u8 (time | effect)*
+ *   time      := 0xf0 ms:u48                                when the following effects were committed
  *   effect    := head:u8 slot:varint number:varint body     head = kind | flags
  *   granted   := claim                                      its fencing token is `number`
  *   renewed   := meant ttlMs:varint [metadataLength:varint metadata]
@@ -94,6 +95,9 @@ const FORGOTTEN = 0x10;
 /** Flag of `joined`: the slot has locks of the session. */
 const JOINED_ACTIVE = 0x10;
 
+const TIME_HEAD = 0xf0;
+export const TIME_BYTES = 1 + 6;
+
 export const SLOT_MAX = 0xffff;
 const KIND_BITS = 0x0f;
 const HEAD_BYTES_MAX = 1 + 3 + 8;
@@ -116,10 +120,20 @@ export const OWN_BYTES_MAX =
  */
 export const EFFECT_BYTES_MAX = OWN_BYTES_MAX + 4 * SHORT_EFFECT_BYTES_MAX + JOB_EFFECT_BYTES_MAX;
 
+/** Writes the time of the following effects, and returns its end. */
+export function putTime(view: DataView, at: number, timeMs: number): number {
+  view.setUint8(at, TIME_HEAD);
+  view.setUint32(at + 1, timeMs, true);
+  view.setUint16(at + 5, timeMs / 2 ** 32, true);
+  return at + TIME_BYTES;
+}
+
 /** The entry that is being filled. One object is reused: `reset` begins the next entry in the same bytes. */
 export class EffectWriter extends ByteWriter {
   /** Bytes reserved before the entry for the header of a storage engine. */
   readonly headroom: number;
+  /** Where the entry begins: at `headroom`, until it is stamped. */
+  start = 0;
   /** Number of effects in the entry. */
   count = 0;
   /** Also receives every effect; undefined: there is no audit trail. */
@@ -139,22 +153,35 @@ export class EffectWriter extends ByteWriter {
   }
 
   reset(): void {
-    this.at = this.headroom;
+    this.at = this.start = this.headroom;
     this.count = 0;
     this.u8(ENTRY_VERSION);
     this.oldRows?.reset();
+  }
+
+  /** Puts the wall clock's time in front of the effects, so that no op pays for it. Takes TIME_BYTES of the headroom. */
+  stamp(wallMs: number): void {
+    this.start = this.headroom - TIME_BYTES;
+    this.bytes[this.start] = ENTRY_VERSION;
+    putTime(this.view, this.start + 1, wallMs);
+  }
+
+  /** In `oldRows`, each row follows its `grantedAt`. */
+  saveTime(grantedAt: number): void {
+    this.at = putTime(this.view, this.at, grantedAt);
   }
 
   /** Returns `oldRows`, unless it is full, or a slot with this many rows is cheap to load instead. */
   oldRowsFor(rows: number): EffectWriter | undefined {
     if (rows < LIMITS.undoRowsMin) return undefined;
     this.oldRows ??= new EffectWriter(LIMITS.undoBytesPerEntryByte * this.bytes.length, 0);
-    return this.oldRows.bytesLeft() < EFFECT_ONE_MAX ? undefined : this.oldRows;
+    return this.oldRows.bytesLeft() < TIME_BYTES + EFFECT_ONE_MAX ? undefined : this.oldRows;
   }
 
   /** Call this before a row is changed. The effects that remove or promote a row do so themselves. */
   saveRow(slot: Slot, row: number): void {
     const oldRows = this.oldRowsFor(slot.count);
+    oldRows?.saveTime(slot.grantedAt(row));
     if (slot.kind(row) === RowKind.claim) oldRows?.granted(slot, row);
     else if (slot.kind(row) === RowKind.waiter) oldRows?.queued(slot, row);
   }
@@ -400,7 +427,13 @@ export function readEffects(
   const version = reader.u8();
   if (version !== ENTRY_VERSION)
     throw new JournalError(`entry version ${version} is not supported, only ${ENTRY_VERSION}`, at);
+  effect.timeMs = 0;
   while (!reader.done) {
+    if (bytes[reader.at] === TIME_HEAD) {
+      reader.at++;
+      effect.timeMs = reader.u32() + (reader.u8() + 256 * reader.u8()) * 2 ** 32;
+      continue;
+    }
     effect.at = reader.at;
     readEffect();
     effect.end = reader.at;

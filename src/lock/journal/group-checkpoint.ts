@@ -4,6 +4,7 @@
  *   group := version:u8 seq:varint (slot:varint length:varint chunk)* crc32:u32
  */
 import { crc32 } from 'node:zlib';
+import type { Moment } from '../../platform/clock.ts';
 import type { Slot } from '../slot.ts';
 import { CHUNK_BYTES_MIN, encodeCheckpoint } from './checkpoint.ts';
 import { CRC_BYTES, verifiedReader } from './checkpoint-reader.ts';
@@ -26,14 +27,19 @@ export interface GroupCheckpoint {
 let writer = new ByteWriter(new Uint8Array(0), 0);
 
 /** Returns bytes that are valid until the next call, or undefined if `bytesMax` is too small. */
-export function encodeGroup(seq: number, slots: Iterable<Slot>, bytesMax: number): Uint8Array | undefined {
+export function encodeGroup(
+  seq: number,
+  slots: Iterable<Slot>,
+  bytesMax: number,
+  moment?: Moment,
+): Uint8Array | undefined {
   if (bytesMax < CHUNK_BYTES_MIN) return undefined;
   if (writer.bytes.length < bytesMax) writer = new ByteWriter(new Uint8Array(bytesMax), 0);
   writer.at = 0;
   writer.u8(VERSION);
   writer.varint(seq);
   for (const slot of slots) {
-    const chunks = encodeCheckpoint(slot, bytesMax, undefined, (chunk) => chunk);
+    const chunks = encodeCheckpoint(slot, bytesMax, undefined, moment, (chunk) => chunk);
     const { length } = chunks[0];
     if (chunks.length > 1 || writer.at + SLOT_HEAD_BYTES_MAX + length + CRC_BYTES > bytesMax)
       return undefined;

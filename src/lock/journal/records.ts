@@ -75,6 +75,8 @@ export const STUB_BYTES_MAX =
 
 /** A claim, waiter, delay, session or stub that was read, as offsets into `bytes`. */
 export class ClaimRecord implements RowSource {
+  /** When it was granted or queued, in ms since 1970; 0 = unknown. */
+  timeMs = 0;
   bytes: Uint8Array = new Uint8Array(0);
   hash = 0;
   /** For a waiter: its number in the queue. */

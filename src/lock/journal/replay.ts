@@ -5,6 +5,7 @@
  */
 import { LIMITS, ttlPadMs } from '../../platform/limits.ts';
 import { Mode } from '../../platform/op.ts';
+import { restoreAge } from './claim-ages.ts';
 import { JournalError } from './codec.ts';
 import { ClearedFlag, type Effect, EffectKind, readEffects } from './effects.ts';
 import { applyJobChange } from './job-records.ts';
@@ -55,6 +56,7 @@ interface Shortcut {
  * Applies the new effects of the entry in bytes[at, end) to the slots that `slotOf`
  * knows. Rows stay unarmed (see `rearm`). The age of ended tokens counts from `now`.
  *
+ * @param wallMs the wall clock at `now`
  * @throws JournalError for malformed bytes, or for effects that contradict the state;
  *   the slots must not be used then
  */
@@ -64,6 +66,7 @@ export function replayEntry(
   end: number,
   slotOf: SlotOf,
   now: number,
+  wallMs = now,
   shortcut?: Shortcut,
 ): ReplayResult {
   let applied = 0;
@@ -75,7 +78,7 @@ export function replayEntry(
       early++;
       return;
     }
-    const contradiction = shortcut?.takes(slot, effect, now) ? '' : applyEffect(slot, effect, now);
+    const contradiction = shortcut?.takes(slot, effect, now) ? '' : applyEffect(slot, effect, now, wallMs);
     if (contradiction !== '') {
       throw new JournalError(`effect ${effect.number} of slot ${effect.slot} ${contradiction}`, at);
     }
@@ -100,10 +103,9 @@ export function rearm(
 ): void {
   const { claims } = slot;
   for (const row of rows) {
-    if (claims.hasOwnTime(row) || claims.kind(row) === RowKind.waiter) {
-      startTime(slot, row, now);
-      visit(row);
-    } else claims.setGrantedAt(row, now);
+    if (!claims.hasOwnTime(row) && claims.kind(row) !== RowKind.waiter) continue;
+    startTime(slot, row, now);
+    visit(row);
   }
 }
 
@@ -116,15 +118,18 @@ function startTime({ claims }: Slot, row: number, now: number): void {
 }
 
 /** Applies an effect. Returns the contradiction, '' = none. */
-function applyEffect(slot: Slot, effect: Effect, now: number): string {
+function applyEffect(slot: Slot, effect: Effect, now: number, wallMs: number): string {
   switch (effect.kind) {
     case EffectKind.raised:
       slot.losses?.forgetExpired(effect.forgotten);
       return '';
     case EffectKind.granted:
-      return contradictionOf(loadRow(slot, effect, RowKind.claim));
-    case EffectKind.queued:
-      return contradictionOf(loadRow(slot, effect, RowKind.waiter));
+    case EffectKind.queued: {
+      const row = loadRow(slot, effect, effect.kind === EffectKind.granted ? RowKind.claim : RowKind.waiter);
+      if (typeof row === 'string') return row;
+      restoreAge(slot, row, effect.timeMs, now, wallMs);
+      return '';
+    }
     case EffectKind.jobs:
       slot.jobTable().clockMs = effect.jobChange.clockMs;
       return applyJobChange(slot.jobTable(), effect.jobChange) ? '' : 'drops a firing that has no record';
@@ -133,9 +138,10 @@ function applyEffect(slot: Slot, effect: Effect, now: number): string {
   }
   const row = slot.claims.findFenced(effect.hash | 0, effect.fencingToken);
   if (row === 0) return `refers to claim ${effect.fencingToken}, which does not exist`;
-  return applyToRow(slot, row, effect, now)
-    ? ''
-    : `refers to ${effect.fencingToken}, which has kind ${slot.claims.kind(row)}`;
+  if (!applyToRow(slot, row, effect, now))
+    return `refers to ${effect.fencingToken}, which has kind ${slot.claims.kind(row)}`;
+  if (effect.kind === EffectKind.promoted) restoreAge(slot, row, effect.timeMs, now, wallMs);
+  return '';
 }
 
 /** Returns false if the effect can't apply to this row. */
@@ -194,10 +200,6 @@ function applyToRow(slot: Slot, row: number, effect: Effect, now: number): boole
       if (kind === RowKind.session) setSessionSlot(slot, row, effect.joinedSlot, effect.joinedState);
       return kind === RowKind.session;
   }
-}
-
-function contradictionOf(loaded: number | string): string {
-  return typeof loaded === 'string' ? loaded : '';
 }
 
 /** Adds a claim or waiter from a record. Returns its row, or the contradiction. */

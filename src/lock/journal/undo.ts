@@ -25,8 +25,8 @@ interface SlotLog {
   readonly oldRows: Map<number, Effect[]>;
 }
 
-export function copyDecided({ bytes, headroom, at, oldRows }: EffectWriter): DecidedEntry {
-  return { effects: bytes.slice(headroom, at), oldRows: oldRows?.bytes.slice(0, oldRows.at) };
+export function copyDecided({ bytes, start, at, oldRows }: EffectWriter): DecidedEntry {
+  return { effects: bytes.slice(start, at), oldRows: oldRows?.bytes.slice(0, oldRows.at) };
 }
 
 export class UndoLog {
@@ -63,6 +63,7 @@ export class UndoLog {
       if (step.counter !== slot.counter || !undoStep(slot, step, log)) return false;
       slot.counter = step.number - 1;
     }
+    slot.untimedUpTo = Math.min(slot.untimedUpTo, slot.counter);
     if (slot.hasExtras) restoreOrder(slot);
     return true;
   }
@@ -106,8 +107,13 @@ function undoStep(slot: Slot, step: Step, { oldRows }: SlotLog): boolean {
 
 /** Returns the row, or 0 if its old state was not saved. */
 function restoreRow(slot: Slot, old: Effect | undefined): number {
-  const row = old && loadRow(slot, old, old.kind === EffectKind.granted ? RowKind.claim : RowKind.waiter);
-  return typeof row === 'number' ? row : 0;
+  if (old === undefined) return 0;
+  const row = loadRow(slot, old, old.kind === EffectKind.granted ? RowKind.claim : RowKind.waiter);
+  if (typeof row === 'string') return 0;
+  slot.setGrantedAt(row, old.timeMs);
+  // The row was saved before its grant was committed.
+  if (old.timeMs === 0) slot.markUntimed(old.number);
+  return row;
 }
 
 /** Restored rows were added last, but holders and waiters belong in the order of their numbers. */

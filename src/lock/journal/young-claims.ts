@@ -11,6 +11,7 @@
 import { Mode } from '../../platform/op.ts';
 import type { Slot } from '../slot.ts';
 import { EndReason, RowKind } from '../table/row-kinds.ts';
+import { restoreAge } from './claim-ages.ts';
 import { ByteReader, JournalError } from './codec.ts';
 import { type Effect, EffectKind, SLOT_MAX } from './effects.ts';
 import { ClaimRecord, readClaim } from './records.ts';
@@ -33,6 +34,10 @@ export class YoungClaims {
   private readonly cells: Int32Array;
   /** By cell. */
   private readonly fencingTokens: Float64Array;
+  private readonly timesMs: Float64Array;
+  /** Both clocks at the last replay. */
+  private now = 0;
+  private wallMs = 0;
   private readonly halfBytes: number;
   /** Copies of the newest entries. */
   private readonly log: Uint8Array;
@@ -51,6 +56,7 @@ export class YoungClaims {
     this.slots = slots;
     this.cells = new Int32Array(FIELDS * cells);
     this.fencingTokens = new Float64Array(cells);
+    this.timesMs = new Float64Array(cells);
     this.halfEnd = this.halfBytes = halfBytes;
     this.log = new Uint8Array(2 * halfBytes);
     this.view = new DataView(this.log.buffer);
@@ -58,10 +64,12 @@ export class YoungClaims {
   }
 
   /** Like `replayEntry`, but the slots lack some of their claims until `settle`. */
-  replay(entry: Uint8Array, slotOf: SlotOf, now: number): ReplayResult {
+  replay(entry: Uint8Array, slotOf: SlotOf, now: number, wallMs = now): ReplayResult {
+    this.now = now;
+    this.wallMs = wallMs;
     if (entry.length > this.halfBytes) {
       this.settle();
-      return replayEntry(entry, 0, entry.length, slotOf, now);
+      return replayEntry(entry, 0, entry.length, slotOf, now, wallMs);
     }
     if (this.logEnd + entry.length > this.halfEnd) {
       this.logEnd = this.halfEnd % this.log.length;
@@ -71,7 +79,7 @@ export class YoungClaims {
     const at = this.logEnd;
     this.log.set(entry, at);
     this.logEnd += entry.length;
-    return replayEntry(this.log, at, this.logEnd, slotOf, now, this);
+    return replayEntry(this.log, at, this.logEnd, slotOf, now, wallMs, this);
   }
 
   /** Adds the rows of all deferred claims, or of those in a part of the log. @throws JournalError */
@@ -102,6 +110,7 @@ export class YoungClaims {
     cells[cell + TOKEN] = effect.tokenAt;
     cells[cell + TOKEN_LENGTH] = effect.tokenLength;
     fencingTokens[index] = effect.number;
+    this.timesMs[index] = effect.timeMs;
     this.count++;
     return true;
   }
@@ -118,6 +127,7 @@ export class YoungClaims {
     const row = loadRow(slot, record, RowKind.claim);
     if (typeof row === 'string')
       throw new JournalError(`effect ${record.fencingToken} of slot ${slot.number} ${row}`, 0);
+    restoreAge(slot, row, this.timesMs[cell / FIELDS], this.now, this.wallMs);
   }
 
   private free(cell: number): void {

@@ -276,6 +276,7 @@ export class ClaimTable extends RowFields {
     f64[at] = fencingToken;
     f64[at + PROMISED] = 0;
     f64[at + FREE] = Infinity;
+    arena.setGrantedAt(at, 0);
     if (byNumber) arena.indexRow(this.tableIndex, this.searchValue(row), row);
     this.setFlags(row, this.flags(row) & ~RowFlag.kind);
     if (this.usage !== undefined) this.countRow(row, 1);

@@ -12,7 +12,7 @@
  *   44 metadata u32: its block · 48 keyLength (11 bits), table index (9 bits), ownerLength (12 bits)
  *   52 metadataLength (16 bits), flags (16 bits) · 56 tokenLength u8 · 57 principalLength u8
  *   58 size class of the block u8 · 59 size class of the metadata block u8
- *   60 grantedAt u32, in units of GRANTED_UNIT_MS
+ *   60 grantedAt u32, in units of GRANTED_UNIT_MS; for a waiter, when it arrived
  *
  * A row without metadata stores its listener's socket in the metadata word, if that
  * socket is in this process. Other listeners are in a hash table (listeners.ts). A session's

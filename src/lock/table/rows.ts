@@ -180,7 +180,8 @@ export function disarm(arena: Arena, at: number): void {
 export function arm(arena: Arena, at: number, promisedUntil: number, freeAt: number): boolean {
   const { u32, f64 } = arena;
   if (arena.flags(at) !== 0 && !canBeArmed(arena, at)) return false;
-  if (f64[at + PROMISED] === 0) u32[2 * at + GRANTED] = (promisedUntil - u32[2 * at + TTL]) / GRANTED_UNIT_MS;
+  if (u32[2 * at + GRANTED] === 0)
+    u32[2 * at + GRANTED] = (promisedUntil - u32[2 * at + TTL]) / GRANTED_UNIT_MS;
   f64[at + PROMISED] = promisedUntil;
   const armings = u32[2 * at + ARMINGS];
   if (armings > 1) {

@@ -3,12 +3,14 @@
  * `page` section of a response. Clients receive it as JSON.
  *
  *   page  := next:u32 count:u32 entry* cover           little-endian
- *   entry := slot:u16 keyLength:u16 key state permits? session*     `state` and `permits` as in response.ts
+ *   entry := slot:u16 keyLength:u16 key state permits? held? session*     `state` and `permits` as in response.ts
+ *   held  := heldMs:f64 atLeast:u8
  *   session := idLength:u8 id principalLength:u8 principal           the id is empty for a holder without one
  *   cover := from:u16 bits:u8*                         to the end of the page
  *
- * The top bit of `keyLength` is set if the entry has `permits`. The top bit of `next` is set if each entry has one
- * `session` per holder, which only a query `withSessions` asks for.
+ * The top bit of `keyLength` is set if the entry has `permits`, and the next bit if it has `held`, which 0.11.0
+ * can't read. The top bit of `next` is set if each entry has one `session`
+ * per holder, which only a query `withSessions` asks for.
  *
  * Entries are ordered by slot, then by the bytes of the key. `next` is the slot where
  * the next page begins, or the number of slots at the end of the list. If the last entry
@@ -35,11 +37,14 @@ import {
   STATE_HEAD_BYTES,
   writeStateHead,
 } from './response.ts';
+import type { Held } from '../claim-fields.ts';
 import { SESSION_FILTER_BYTES } from './session-filter.ts';
 
 const PAGE_HEAD_BYTES = 8;
 const ENTRY_HEAD_BYTES = 4;
 const HAS_PERMITS = 0x8000;
+const HAS_HELD = 0x4000;
+const HELD_BYTES = 9;
 const HAS_SESSIONS = 0x8000_0000;
 
 /** Both strings have one character per byte. The id is a secret, and must not reach a client. */
@@ -77,6 +82,16 @@ export function beginListEntry(
   page.length = writeStateHead(page, stateAt, state);
   state.entriesAt = page.length;
   page.view.setUint32(4, page.view.getUint32(4, true) + 1, true);
+}
+
+/** Call after the holders and permits of the entry that began at `entryAt`. */
+export function addHeld(page: GrowingBytes, entryAt: number, { heldMs, heldAtLeast }: Held): void {
+  page.ensure(HELD_BYTES);
+  const { view, length } = page;
+  view.setUint16(entryAt + 2, view.getUint16(entryAt + 2, true) | HAS_HELD, true);
+  view.setFloat64(length, heldMs, true);
+  view.setUint8(length + 8, heldAtLeast ? 1 : 0);
+  page.length += HELD_BYTES;
 }
 
 export function addJobEntry(page: GrowingBytes, slot: number, key: Uint8Array, last: Uint8Array): void {
@@ -155,6 +170,7 @@ export class ListPage {
   keyAt = 0;
   keyLength = 0;
   stateAt = 0;
+  held: Held | undefined = undefined;
   /** By holder, if the page has sessions. */
   sessions: (ListedSession | undefined)[] = [];
 }
@@ -179,13 +195,19 @@ export function readListEntry(
   if (at + ENTRY_HEAD_BYTES > end) throw new ProtocolError(`entry at ${at}: incomplete head`);
   page.slot = source.view.getUint16(at, true);
   const lengthAndFlag = source.view.getUint16(at + 2, true);
-  page.keyLength = lengthAndFlag & ~HAS_PERMITS;
+  page.keyLength = lengthAndFlag & ~(HAS_PERMITS | HAS_HELD);
   page.keyAt = at + ENTRY_HEAD_BYTES;
   page.stateAt = page.keyAt + page.keyLength;
   const next = readState(source, page.stateAt, end, state);
   state.permitsAt = lengthAndFlag & HAS_PERMITS ? next : 0;
-  const sessionsAt = state.permitsAt === 0 ? next : need(next, state.holderCount * PERMITS_BYTES, end);
+  const heldAt = state.permitsAt === 0 ? next : need(next, state.holderCount * PERMITS_BYTES, end);
+  const sessionsAt = lengthAndFlag & HAS_HELD ? need(heldAt, HELD_BYTES, end) : heldAt;
+  page.held = sessionsAt === heldAt ? undefined : readHeld(source, heldAt);
   return page.hasSessions ? readSessions(source, sessionsAt, end, page, state.holderCount) : sessionsAt;
+}
+
+function readHeld({ view }: ByteSource, at: number): Held {
+  return { heldMs: view.getFloat64(at, true), heldAtLeast: view.getUint8(at + 8) === 1 || undefined };
 }
 
 /** Like `readListEntry`. The job's last firing is from `page.stateAt` to the offset that is returned. */

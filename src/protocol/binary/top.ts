@@ -5,7 +5,7 @@
  * users and dashboards send this query only a few times per minute.
  */
 import { Buffer } from 'node:buffer';
-import type { Holder } from '../claim-fields.ts';
+import type { Held, Holder } from '../claim-fields.ts';
 import type { OpResponse } from './response.ts';
 
 /** contention: waits and rejections; rate: grants; held: the time since the oldest grant. */
@@ -19,8 +19,7 @@ export interface TopQuery {
   readonly limit: number;
 }
 
-export interface TopState {
-  readonly heldMs: number;
+export interface TopState extends Held {
   readonly queueLength: number;
   readonly holders: readonly Holder[];
 }

@@ -14,6 +14,7 @@ import { FORCED_MAX } from '../binary/trailers.ts';
 import {
   CLAIM_FIELDS,
   durationMs,
+  held,
   holder,
   stateHolder,
   TOKEN_TEXT,
@@ -168,7 +169,7 @@ export const lockState = z.object({
   limit,
   holders: z.array(stateHolder),
   queueLength: z.int().min(0),
-  heldMs: durationMs.optional(),
+  ...held.partial().shape,
   waiters: z.array(waiter).optional(),
   sessionOwners: z
     .record(z.string(), owner)
@@ -198,7 +199,7 @@ export const topLocks = z.object({
       name,
       waited: topCount.describe('Acquires that had to wait or were rejected'),
       taken: topCount.describe('Grants'),
-      heldMs: durationMs,
+      ...held.shape,
       queueLength: topCount,
       holders: z.array(holder).describe(`The oldest holders, at most ${LIMITS.topHoldersMax}`),
     }),

@@ -16,7 +16,7 @@
  */
 import { TrailWriter } from '../../lock/journal/trail-writer.ts';
 import { Arenas } from '../../lock/table/arena.ts';
-import { sleep } from '../../platform/clock.ts';
+import { momentOf, sleep } from '../../platform/clock.ts';
 import { type TimeLimits, timeLimits } from '../../platform/limits.ts';
 import { type TermRecord, type TermState, PLAN_KEY } from '../../storage/slots/records.ts';
 import { decodePlan } from '../../storage/slots/shards-plan.ts';
@@ -281,7 +281,7 @@ export class ShardWorker {
     for (const slot of moving) {
       if (this.currentTerm?.id !== slot.record.term) continue;
       const { clock, requestTimeoutMs } = this.host;
-      const owned = arrivedSlot(slot, clock.now(), 2 * requestTimeoutMs, this.arenas.next());
+      const owned = arrivedSlot(slot, momentOf(clock), 2 * requestTimeoutMs, this.arenas.next());
       if (this.checkpoints!.arrive(owned, slot.chunks)) served.push(owned);
     }
     if (served.length > 0) this.serve(served);
@@ -354,7 +354,7 @@ export class ShardWorker {
   begin(term: Term): void {
     // The next owner's audit records must not precede this worker's last ones.
     const nextLeaving = () => (this.trail?.isBehind ? undefined : this.freezer.next());
-    this.checkpoints = new Checkpoints(term.id, this.space, nextLeaving);
+    this.checkpoints = new Checkpoints(term.id, this.space, nextLeaving, this.host.clock);
     this.roundTrips.begin(term, this.checkpoints);
     this.ttls.begin();
     this.report.responded();

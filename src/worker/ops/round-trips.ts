@@ -46,7 +46,7 @@ interface Shard extends ShardWith<'index' | 'report' | 'serve' | 'loseTerm'> {
   proceed(now: number): void;
 }
 
-interface Host extends WorkerWith<'clock' | 'counters'> {
+interface Host extends WorkerWith<'clock' | 'counters' | 'upgrade'> {
   readonly delivery: Delivery;
   readonly budget: Pick<BackgroundBudget, 'spend'>;
   readonly slots: Pick<SlotRegistry, 'forget'>;
@@ -348,7 +348,8 @@ export class RoundTrips implements PipelineOwner<SentRound> {
     allowsFollowers: boolean,
   ): EntryBytes {
     const { effects } = round;
-    const bytes = effects.at - effects.headroom;
+    if (effects.count > 0 && this.host.upgrade.isFinal) effects.stamp(this.host.clock.wallMs());
+    const bytes = effects.at - effects.start;
     this.termRecordChanged = false;
     const seq = ++this.sentSeq;
     const taken = this.trail?.take(this.host.clock.wallMs(), now);
@@ -363,7 +364,7 @@ export class RoundTrips implements PipelineOwner<SentRound> {
     };
     const changes = this.freezer.isDue ? this.host.budget.spend(plan) : plan();
     if (trail !== undefined) changes.push({ put: trailKey(term.id, seq), value: trail, unwatched: true });
-    return { buffer: effects.bytes, at: effects.headroom, end: effects.at, changes };
+    return { buffer: effects.bytes, at: effects.start, end: effects.at, changes };
   }
 
   resent(): void {

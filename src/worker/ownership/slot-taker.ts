@@ -220,6 +220,7 @@ export class SlotTaker {
       endedKeepMs: 2 * host.requestTimeoutMs,
       arenas: shard.arenas,
       now: () => host.clock.now(),
+      wallMs: () => host.clock.wallMs(),
       pause: () => sleep(host.clock, 0),
       onDamaged,
     };

@@ -167,6 +167,7 @@ describe('inspecting locks', () => {
       ['see/1', 'exclusive', 'a'],
       ['see/2', 'semaphore 1/3', 'b'],
     ]);
+    expect(rows[0]).toMatch(/\t0\t[\d.ms]+$/);
     expect(await json('ls', 'see/', '--owner', 'b')).toMatchObject({ locks: [{ name: 'see/2' }] });
     // Contention must decide the order, because locks of similar age can swap ranks.
     expect((await call(['acquire', 'see/2', '--limit', '3', '--permits', '3'])).code).toBe(75);

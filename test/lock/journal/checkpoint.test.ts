@@ -236,6 +236,7 @@ describe('a damaged checkpoint', () => {
             firing() {},
             stub() {},
             joined() {},
+            times() {},
             forced() {},
             expired() {},
             claim() {},

@@ -69,6 +69,7 @@ export type CheckpointRecord =
   | (JournalRow & { readonly kind: 'claim' | 'waiter' | 'delay'; readonly number: number })
   | (JournalStub & { readonly kind: 'stub'; readonly number: number })
   | { readonly kind: 'clock'; readonly clockMs: number }
+  | { readonly kind: 'times'; readonly wallMs: number; readonly untimedUpTo: number }
   | { readonly kind: 'job'; readonly name: string }
   | (JournalFiring & { readonly kind: 'firing' })
   | { readonly kind: 'forced' | 'expired'; readonly value: number }
@@ -114,6 +115,8 @@ const RECORDS = [
   'forced',
   'expired',
 ] as const;
+const TIME = 0xf0;
+const TIMES_RECORD = 15;
 const JOBS_EFFECT = 15;
 const JOB_RECORDS = { clock: 12, job: 13, firing: 14 };
 const FLAG = [0x10, 0x20, 0x40, 0x80] as const;
@@ -124,7 +127,7 @@ export function readJournalEntry(entry: Uint8Array): JournalEffect[] {
   const version = reader.u8();
   if (version !== VERSION) throw new Error(`entry of version ${version}`);
   const effects: JournalEffect[] = [];
-  while (!reader.isOver) effects.push(reader.effect());
+  while (!reader.isOver) if (!reader.skipsTime()) effects.push(reader.effect());
   return effects;
 }
 
@@ -161,6 +164,12 @@ class Reader {
 
   u8(): number {
     return this.bytes.readUInt8(this.at++);
+  }
+
+  skipsTime(): boolean {
+    if (this.bytes[this.at] !== TIME) return false;
+    this.take(7);
+    return true;
   }
 
   effect(): JournalEffect {
@@ -214,13 +223,17 @@ class Reader {
   /** Returns undefined for the sum, after comparing it with the `earlier` records. */
   record(earlier: readonly CheckpointRecord[]): CheckpointRecord | undefined {
     const head = this.u8();
+    if (head === TIMES_RECORD) return { kind: 'times', wallMs: this.varint(), untimedUpTo: this.varint() };
     if (head === JOB_RECORDS.clock) return { kind: 'clock', clockMs: this.varint() };
     if (head === JOB_RECORDS.job) return { kind: 'job', name: this.job() };
     if (head === JOB_RECORDS.firing) return { kind: 'firing', ...this.firing() };
     const kind = RECORDS[head & 0x0f];
     if (kind === 'claim' || kind === 'waiter' || kind === 'delay') {
       const number = this.varint();
-      return { kind, number, ...this.row(head, number) };
+      const row = this.row(head, number);
+      // Skips the age.
+      if (kind !== 'delay' && earlier[0]?.kind === 'times') this.varint();
+      return { kind, number, ...row };
     }
     if (kind === 'stub') return { kind, number: this.varint(), ...this.stub(head) };
     if (kind === 'joined') return { kind, to: this.varint(), active: (head & FLAG[0]) !== 0 };

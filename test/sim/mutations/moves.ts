@@ -30,8 +30,8 @@ export const MOVE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'every TTL starts again when a slot moves to another shard',
     file: 'src/worker/ownership/handover/arrived-slot.ts',
-    find: 'loadCheckpoint(slot, chunks, now, true);',
-    replace: 'loadCheckpoint(slot, chunks, now, false);',
+    find: 'loadCheckpoint(slot, chunks, now, true, wallMs);',
+    replace: 'loadCheckpoint(slot, chunks, now, false, wallMs);',
     profile: 'homes',
     seeds: 20,
   },

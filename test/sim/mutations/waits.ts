@@ -301,7 +301,7 @@ export const WAIT_MUTATIONS: readonly Mutation[] = [
   {
     name: 'grants overflow their entry',
     file: 'src/lock/queue.ts',
-    find: 'if (effects.bytesLeft() < reserve + SHORT_EFFECT_BYTES_MAX) {',
+    find: 'if (effects.bytesLeft() < reserve + SHORT_EFFECT_BYTES_MAX + JOB_EFFECT_BYTES_MAX) {',
     replace: 'if (false) {',
     profile: 'herd',
     seeds: 10,

@@ -201,7 +201,10 @@ it.each(['crash', 'handover'])('reports an expiry however long ago it was, after
   // A later session has the same id, and its home moves.
   await rig.run(2 * REQUEST_TIMEOUT_MS);
   expect(await renew(b, 100)).not.toBe('lost');
-  expect(await renew(await replace(rig, b, 'crash'))).not.toBe('lost');
+  const c = await replace(rig, b, 'crash');
+  // For a while after a load, an ended stub alone counts as a loss.
+  await rig.run(3 * REQUEST_TIMEOUT_MS);
+  expect(await renew(c)).not.toBe('lost');
   rig.check();
 });
 

@@ -1,5 +1,6 @@
 /** The size of commits, checkpoints that span several of them, and commits that can never succeed. */
 import { describe, expect, it, vi } from 'vitest';
+import { EFFECT_BYTES_MAX } from '../../../src/lock/journal/effects.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { encodeCommit } from '../../../src/storage/etcd/grpc/messages.ts';
 import { type Commit, CommitTooLarge, ShardError } from '../../../src/storage/store.ts';
@@ -59,7 +60,8 @@ describe('the size of a commit', () => {
     await rig.run(SOON_MS);
     a.worker.shards[0].setState('leaving');
     expect(await rig.until(() => [1, 2, 3].every((slot) => b.served.has(slot)), 5_000, 50)).toBe(true);
-    expect(Math.max(...commits.map(({ entry }) => entry))).toBeCloseTo(entryBytes, -4);
+    const unusedBytes = entryBytes - Math.max(...commits.map(({ entry }) => entry));
+    expect(Math.abs(unusedBytes)).toBeLessThan(EFFECT_BYTES_MAX);
     expect(Math.max(...commits.map(({ all }) => all))).toBeLessThan(1_024 * KiB);
     rig.checkRun();
   });

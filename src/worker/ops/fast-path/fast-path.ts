@@ -370,7 +370,9 @@ export class FastPath {
     const oldRows = this.round.effects.oldRowsFor(
       this.summaries.getInt32(slot * SUMMARY_BYTES + COUNT, true),
     );
-    if (oldRows !== undefined) writeGranted(oldRows, slot, arena, at);
+    if (oldRows === undefined) return;
+    oldRows.saveTime(arena.grantedAt(at));
+    writeGranted(oldRows, slot, arena, at);
   }
 
   private countRows(slot: number, holders: number, textBytes: number): void {

@@ -4,6 +4,7 @@
  */
 import { LIMITS } from '../../../platform/limits.ts';
 import { heldFor } from '../../../lock/claim-ops.ts';
+import { GRANTED_UNIT_MS } from '../../../lock/held-time.ts';
 import {
   delayLeftMs,
   findLock,
@@ -29,7 +30,7 @@ import {
   Section,
 } from '../../../protocol/binary/response.ts';
 import type { GrowingBytes } from '../../../protocol/bytes.ts';
-import type { Waiter } from '../../../protocol/claim-fields.ts';
+import { type Held, renderHeld, type Waiter } from '../../../protocol/claim-fields.ts';
 import { decodeText } from '../../../protocol/field-checks.ts';
 import { ResponseFlag, type HolderTime, type Round } from './round.ts';
 
@@ -192,6 +193,10 @@ export function addHolderPermits(out: GrowingBytes, slot: Slot, row: number): vo
   for (const holder of holdersOf(slot, row)) addPermits(out, slot.claims.permits(holder));
 }
 
+export function describeHeld(slot: Slot, claim: number, now: number): Held {
+  return { heldMs: Math.floor(heldFor(slot, claim, now)), heldAtLeast: slot.isUntimed(claim) || undefined };
+}
+
 /** Describes how long the oldest claim has been held, and who waits, as members of a JSON object. */
 function describeWaiting(slot: Slot, row: number, now: number): string {
   const { claims } = slot;
@@ -199,14 +204,17 @@ function describeWaiting(slot: Slot, row: number, now: number): string {
   const waiters = [...(slot.contendedLockOf(row)?.waiters ?? [])].slice(0, LIMITS.waitersShownMax);
   const described = waiters.map((waiter): Waiter => {
     const since = slot.extras.attached.get(waiter)?.receivedAt;
+    // The row's time is coarse, but precedes the request of a client that has reconnected.
+    const queuedMs = heldFor(slot, waiter, now) - GRANTED_UNIT_MS;
     return {
       owner: decodeText(claims.bytes, claims.ownerAt(waiter), claims.ownerLength(waiter)),
       mode: MODE_NAMES[claims.mode(waiter)],
       permits: claims.permits(waiter) === 1 ? undefined : claims.permits(waiter),
-      waitedMs: since === undefined ? undefined : Math.max(0, Math.floor(now - since)),
+      waitedMs: since === undefined ? undefined : Math.floor(Math.max(0, now - since, queuedMs)),
+      waitedAtLeast: (since !== undefined && slot.isUntimed(waiter)) || undefined,
     };
   });
-  const held = oldest === 0 ? '' : `"heldMs":${Math.floor(heldFor(slot, oldest, now))},`;
+  const held = oldest === 0 ? '' : `${renderHeld(describeHeld(slot, oldest, now))},`;
   return `${held}"waiters":${JSON.stringify(described)}`;
 }
 

@@ -6,7 +6,7 @@
  */
 import { Buffer } from 'node:buffer';
 import { LIMITS } from '../../../platform/limits.ts';
-import { hasWeightedHolder, heldLocks, holdersOf } from '../../../lock/lock-view.ts';
+import { hasWeightedHolder, heldLocks, holdersOf, oldestHolder } from '../../../lock/lock-view.ts';
 import type { Slot } from '../../../lock/slot.ts';
 import { sessionIdAt, sessionIdLength } from '../../../lock/table/stubs.ts';
 import type { Op } from '../../../platform/op.ts';
@@ -19,13 +19,14 @@ import {
 import { GrowingBytes } from '../../../protocol/bytes.ts';
 import type { ListQuery } from '../../../protocol/binary/queries.ts';
 import {
+  addHeld,
   addListedSession,
   beginListEntry,
   beginListPage,
   endListPage,
 } from '../../../protocol/binary/page.ts';
 import { mayHaveSession } from '../../../protocol/binary/session-filter.ts';
-import { addHolderPermits, describeLock, describeClaimEntry } from './describe.ts';
+import { addHolderPermits, describeLock, describeClaimEntry, describeHeld } from './describe.ts';
 import { costMsOf } from './state-cost.ts';
 import type { Round } from './round.ts';
 
@@ -73,7 +74,7 @@ export class ListingPage {
     if (this.hasEndedEarly) return;
     this.covered.push(slot.number);
     this.scanned += slot.claims.count;
-    if (slot.claims.count > 0) this.addRows(slot, matchingRows(slot, { ...this.query, now }));
+    if (slot.claims.count > 0) this.addRows(slot, matchingRows(slot, { ...this.query, now }), now);
     if (!this.hasEndedEarly) this.nextSlot++;
   }
 
@@ -92,19 +93,20 @@ export class ListingPage {
     return this.locks >= this.query.limit || this.bytes.length >= LIMITS.listPageBytesMax;
   }
 
-  private addRows(slot: Slot, rows: readonly number[]): void {
+  private addRows(slot: Slot, rows: readonly number[], now: number): void {
     for (const row of rows) {
       this.hasEndedEarly = this.isFull;
       if (this.hasEndedEarly) return;
-      this.addRow(slot, row);
+      this.addRow(slot, row, now);
     }
   }
 
-  private addRow(slot: Slot, row: number): void {
+  private addRow(slot: Slot, row: number, now: number): void {
     const { bytes } = this;
     const { claims } = slot;
     describeLock(response, slot, row);
     const hasPermits = hasWeightedHolder(slot, row);
+    const entryAt = bytes.length;
     beginListEntry(
       bytes,
       slot.number,
@@ -119,6 +121,7 @@ export class ListingPage {
       this.times.push([entryExpiresAt(addClaimEntry(bytes, response)), claims.promisedUntil(holder)]);
     }
     if (hasPermits) addHolderPermits(bytes, slot, row);
+    if (slot.upgrade?.isFinal) addHeld(bytes, entryAt, describeHeld(slot, oldestHolder(slot, row), now));
     if (this.query.withSessions) for (const holder of holdersOf(slot, row)) addSession(bytes, slot, holder);
     this.locks++;
   }

@@ -8,7 +8,7 @@
  * object is allocated per response.
  */
 import { LIMITS } from '../../../platform/limits.ts';
-import { EFFECT_BYTES_MAX, EffectWriter } from '../../../lock/journal/effects.ts';
+import { EFFECT_BYTES_MAX, EffectWriter, TIME_BYTES } from '../../../lock/journal/effects.ts';
 import type { TrailWriter } from '../../../lock/journal/trail-writer.ts';
 import type { SessionDeadline } from '../../../lock/session-state/session-deadlines.ts';
 import type { Kind, Op } from '../../../platform/op.ts';
@@ -96,6 +96,8 @@ export const TicketField = {
 
 const { CONNECTION, START, END, STATE, SLOT, ROW, TTL, EXPIRES_AT, TICKET_WORDS } = TicketField;
 const { RECEIVED_AT, SINCE, FENCING_TOKEN, PROMISED, TICKET_DOUBLES } = TicketField;
+/** Space for the store's header, and for `EffectWriter.stamp`. */
+const HEADROOM = COMMIT_HEADROOM + TIME_BYTES;
 const FIRST_CAPACITY = 1_024;
 
 export class Round {
@@ -119,7 +121,7 @@ export class Round {
   /** @param trail also receives the effects; undefined: there is no audit trail */
   constructor(trail?: TrailWriter) {
     this.entryBytesMax = Math.min(LIMITS.entryBytesMax, trail ? LIMITS.auditedEntryBytesMax : Infinity);
-    this.effects = new EffectWriter(COMMIT_HEADROOM + this.entryBytesMax, COMMIT_HEADROOM, trail);
+    this.effects = new EffectWriter(HEADROOM + this.entryBytesMax, HEADROOM, trail);
   }
 
   /** From now on the round accepts no op that could make its entry larger than this. */
@@ -130,7 +132,7 @@ export class Round {
   /** True when the round can take whatever one more op may add. */
   hasCapacity(): boolean {
     return (
-      this.effects.at + EFFECT_BYTES_MAX <= COMMIT_HEADROOM + this.entryBytesMax &&
+      this.effects.at + EFFECT_BYTES_MAX <= HEADROOM + this.entryBytesMax &&
       this.count < LIMITS.roundResponsesMax &&
       this.responses.length < LIMITS.roundResponseBytesMax &&
       (this.effects.trail === undefined || this.effects.trail.hasCapacity)

@@ -6,14 +6,14 @@ import { Buffer } from 'node:buffer';
 import { LIMITS } from '../../../platform/limits.ts';
 import { holdersOf, queueLength } from '../../../lock/lock-view.ts';
 import type { Slot } from '../../../lock/slot.ts';
-import { heldSince } from '../../../lock/held-time.ts';
 import { latin1 } from '../../../lock/latin1.ts';
 import { MODE_NAMES, type Op } from '../../../platform/op.ts';
 import { OpResponse, Section, writeResponse } from '../../../protocol/binary/response.ts';
 import { decodeText } from '../../../protocol/field-checks.ts';
 import type { BusiestQuery } from '../../../protocol/binary/queries.ts';
 import type { TopResponse, TopLock, TopQuery, TopState } from '../../../protocol/binary/top.ts';
-import type { Holder } from '../../../protocol/claim-fields.ts';
+import type { Held, Holder } from '../../../protocol/claim-fields.ts';
+import { describeHeld } from './describe.ts';
 import type { Round } from './round.ts';
 import type { Activity, Events } from '../activity/activity.ts';
 import { Event } from '../activity/busy-names.ts';
@@ -131,13 +131,13 @@ function stateNow(slot: Slot | undefined, key: string, hash: number, now: number
 /** The state of the lock of `row`, 0 = nobody holds it. */
 function stateOf(slot: Slot, row: number, now: number): TopState {
   const holders: Holder[] = [];
-  let heldMs = 0;
+  let held: Held = { heldMs: 0 };
   for (const holder of holdersOf(slot, row)) {
     // A grant stays invisible until it is committed.
     const promisedUntil = slot.promisedUntil(holder);
     if (promisedUntil === 0) continue;
     if (holders.length === LIMITS.topHoldersMax) break;
-    if (holders.length === 0) heldMs = Math.floor(heldSince(slot.grantedAt(holder), now));
+    if (holders.length === 0) held = describeHeld(slot, holder, now);
     holders.push({
       owner: decodeText(slot.bytes, slot.ownerAt(holder), slot.ownerLength(holder)),
       fencingToken: slot.fencingToken(holder),
@@ -146,5 +146,5 @@ function stateOf(slot: Slot, row: number, now: number): TopState {
       expiresInMs: Math.max(0, Math.floor(promisedUntil - now)),
     });
   }
-  return { heldMs, queueLength: row === 0 ? 0 : queueLength(slot, row), holders };
+  return { ...held, queueLength: row === 0 ? 0 : queueLength(slot, row), holders };
 }

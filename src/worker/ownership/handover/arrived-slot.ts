@@ -6,20 +6,18 @@
 import { loadCheckpoint } from '../../../lock/journal/checkpoint.ts';
 import { Slot } from '../../../lock/slot.ts';
 import type { Arena } from '../../../lock/table/arena.ts';
+import type { Moment } from '../../../platform/clock.ts';
 import { type MovingSlot, type OwnedSlot, cleanSlot } from '../../term/owned-slot.ts';
 
-/**
- * @param now monotonic ms
- * @param endedKeepMs how long ended tokens are remembered
- */
+/** @param endedKeepMs how long ended tokens are remembered */
 export function arrivedSlot(
   { slot: number, record, chunks, frozenAt }: MovingSlot,
-  now: number,
+  { now, wallMs }: Moment,
   endedKeepMs: number,
   arena: Arena,
 ): OwnedSlot {
   const slot = new Slot(number, endedKeepMs, arena);
-  if (chunks.length > 0) loadCheckpoint(slot, chunks, now, true);
+  if (chunks.length > 0) loadCheckpoint(slot, chunks, now, true, wallMs);
   const first = { epoch: record.epoch, owner: record.term, next: null, checkpoint: null, segments: [] };
   const bytes = chunks.reduce((sum, chunk) => sum + chunk.length, 0);
   return { ...cleanSlot(slot, first, slot.counter, bytes), frozenAt };

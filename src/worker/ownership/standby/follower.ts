@@ -208,7 +208,7 @@ export class Follower {
       for (const { key, value } of page) {
         if (this.state !== state) return seq;
         seq = seqOfJournalKey(key);
-        copy.apply(seq, value, host.clock.now());
+        copy.apply(seq, value, host.clock.now(), host.clock.wallMs());
         if (this.isPauseDue(value.length)) await sleep(host.clock, 0);
       }
     }
@@ -268,7 +268,7 @@ export class Follower {
       const chunks = chunk === undefined ? await reads.chunksOf(slot) : [chunk];
       if (!this.isFollowing) return;
       if (chunk === undefined && chunks.length !== (record.checkpoint?.chunks ?? 0)) incomplete++;
-      else host.budget.spend(() => copy.add(point, chunks, host.clock.now()));
+      else host.budget.spend(() => copy.add(point, chunks, host.clock.now(), host.clock.wallMs()));
       if (!this.isPauseDue(chunks.reduce((sum, { length }) => sum + length, 0))) continue;
       await host.budget.rest();
       if (!host.mayGrow(this.term)) return;

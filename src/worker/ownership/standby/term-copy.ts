@@ -45,10 +45,10 @@ export class TermCopy {
   }
 
   /** @param chunks the slot's state at `point` @throws JournalError; all copies must be dropped then */
-  add(point: StartingPoint, chunks: readonly Uint8Array[], now: number): void {
+  add(point: StartingPoint, chunks: readonly Uint8Array[], now: number, wallMs: number): void {
     const { epoch, checkpoint } = point.record;
     const slot = new Slot(point.slot, this.endedKeepMs, this.allocator.next());
-    if (chunks.length > 0) loadCheckpoint(slot, chunks, now);
+    if (chunks.length > 0) loadCheckpoint(slot, chunks, now, false, wallMs);
     const copy = new SlotCopy(slot, epoch);
     if (checkpoint !== null && point.chunk === undefined) copy.checkpointRead(checkpoint, slot.counter);
     this.insert(copy, point.segments[0].from);
@@ -88,14 +88,14 @@ export class TermCopy {
    * Applies the journal's next entry, and drops the copies for which it shows a gap.
    * @throws JournalError; all copies must be dropped then
    */
-  apply(seq: number, entry: Uint8Array, now: number): void {
+  apply(seq: number, entry: Uint8Array, now: number, wallMs: number): void {
     const { slots, states, changedInSeq } = this;
     const slotOf = (number: number): Slot | undefined => {
       if (changedInSeq[number] < seq) changedInSeq[number] = seq;
       return states[number];
     };
     this.young ??= new YoungClaims(states);
-    if (this.young.replay(entry, slotOf, now).early > 0) {
+    if (this.young.replay(entry, slotOf, now, wallMs).early > 0) {
       readEffects(entry, 0, entry.length, ({ slot, number }) => {
         if (number > (states[slot]?.counter ?? Infinity)) this.drop(slot);
       });

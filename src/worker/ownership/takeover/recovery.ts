@@ -42,6 +42,7 @@ interface Successor {
   readonly endedKeepMs: number;
   readonly arenas: Arenas;
   now(): number;
+  wallMs(): number;
   /** Lets the thread do its other work. */
   pause?(): Promise<void>;
   readonly onDamaged?: OnDamaged;
@@ -160,7 +161,7 @@ async function* loadCheckpoints(
     const timed = direct && record.segments.every((segment) => segment.term === me.term);
     const slot = new Slot(number, me.endedKeepMs, me.arenas.next());
     try {
-      if (chunks.length > 0) loadCheckpoint(slot, chunks, me.now(), timed);
+      if (chunks.length > 0) loadCheckpoint(slot, chunks, me.now(), timed, me.wallMs());
     } catch (error) {
       slot.dispose();
       throw error;
@@ -192,7 +193,7 @@ async function replay(effects: EffectList, group: readonly Recovered[], me: Succ
         bytesSincePause = 0;
       }
       bytesSincePause += entry.length;
-      const result = replayEntry(entry, 0, entry.length, slotOf, me.now());
+      const result = replayEntry(entry, 0, entry.length, slotOf, me.now(), me.wallMs());
       applied += result.applied;
       early += result.early;
     }

@@ -26,10 +26,16 @@ export async function readSlotRecords(store: ShardStore): Promise<StoredSlot[]> 
 export async function* loadSlots(
   store: ShardStore,
   slots: readonly StoredSlot[],
-  clock: Pick<Clock, 'now'>,
+  clock: Pick<Clock, 'now' | 'wallMs'>,
   onDamaged: OnDamaged,
 ): AsyncGenerator<Recovered> {
-  const me = { term: '', endedKeepMs: LIMITS.idempotencyWindowMs, now: () => clock.now(), onDamaged };
+  const me = {
+    term: '',
+    endedKeepMs: LIMITS.idempotencyWindowMs,
+    now: () => clock.now(),
+    wallMs: () => clock.wallMs(),
+    onDamaged,
+  };
   for (let at = 0; at < slots.length; at += SLOTS_LOADED_AT_ONCE_MAX) {
     const some = slots.slice(at, at + SLOTS_LOADED_AT_ONCE_MAX);
     const taken = some.map(({ slot, record }) => ({ slot, record, direct: false }));

@@ -23,6 +23,7 @@
  *    their checkpoints would compete with it for the worker and the store. Then they are paced by size.
  */
 import { encodeCheckpoint } from '../../../lock/journal/checkpoint.ts';
+import { type Clock, momentOf } from '../../../platform/clock.ts';
 import { LIMITS } from '../../../platform/limits.ts';
 import {
   checkpointKey,
@@ -95,6 +96,7 @@ interface Arriving {
 export class Checkpoints {
   readonly contract: SlotContract;
   private readonly term: string;
+  private readonly clock: Pick<Clock, 'now' | 'wallMs'>;
   private readonly space: Space;
   private readonly budget: JournalBudget;
   private readonly buffers = new ChunkBuffers();
@@ -126,12 +128,18 @@ export class Checkpoints {
   /**
    * @param nextLeaving freezes the next slot that is to be handed over: after that, nothing changes it
    */
-  constructor(term: string, space: Space, nextLeaving: () => Leaving | undefined) {
+  constructor(
+    term: string,
+    space: Space,
+    nextLeaving: () => Leaving | undefined,
+    clock: Pick<Clock, 'now' | 'wallMs'>,
+  ) {
+    this.clock = clock;
     this.term = term;
     this.contract = new SlotContract(term);
     this.space = space;
     this.budget = new JournalBudget(space);
-    this.groups = new GroupCheckpoints(term, space, this.buffers);
+    this.groups = new GroupCheckpoints(term, space, this.buffers, clock);
     this.nextLeaving = nextLeaving;
   }
 
@@ -289,7 +297,9 @@ export class Checkpoints {
     const isCurrent = counter === owned.checkpointCounter && (leaving === undefined || !hasTimes);
     const kept = isCurrent && (leaving?.toShard === undefined || counter === 0);
     const handOverAt = leaving === undefined ? undefined : now;
-    const chunks = kept ? [] : encodeCheckpoint(owned.slot, chunkBytes, handOverAt, this.buffers.copy);
+    const chunks = kept
+      ? []
+      : encodeCheckpoint(owned.slot, chunkBytes, handOverAt, momentOf(this.clock), this.buffers.copy);
     if (leaving?.toShard !== undefined) this.buffers.detach(chunks);
     const position = { term: this.term, seq };
     return { ...leaving, owned, position, neededFrom, chunks, counter, begunAt: now, chunksPut: 0 };

@@ -5,6 +5,7 @@
  * A group checkpoint is one write that no record names and no worker watches, so it is far cheaper than the
  * checkpoints of its slots. It does not replace them: the journal stays complete without it.
  */
+import { type Clock, momentOf } from '../../../platform/clock.ts';
 import { LIMITS } from '../../../platform/limits.ts';
 import { encodeGroup, GROUPS } from '../../../lock/journal/group-checkpoint.ts';
 import type { Slot } from '../../../lock/slot.ts';
@@ -18,6 +19,7 @@ const SPACE_SHARE = 1 / 8;
 
 export class GroupCheckpoints {
   private readonly term: string;
+  private readonly clock: Pick<Clock, 'now' | 'wallMs'>;
   private readonly space: Space;
   private readonly buffers: ChunkBuffers;
   private readonly dirty = Array.from({ length: GROUPS }, () => new Set<Slot>());
@@ -28,7 +30,8 @@ export class GroupCheckpoints {
   /** How many more groups must be written until every one is recent. */
   private missing = 0;
 
-  constructor(term: string, space: Space, buffers: ChunkBuffers) {
+  constructor(term: string, space: Space, buffers: ChunkBuffers, clock: Pick<Clock, 'now' | 'wallMs'>) {
+    this.clock = clock;
     this.term = term;
     this.space = space;
     this.buffers = buffers;
@@ -75,6 +78,6 @@ export class GroupCheckpoints {
     for (const slot of slots) estimate += slot.sizeBytes;
     if (estimate > bytesMax || state !== 'enough') return undefined;
     for (const slot of slots) slot.forgetEnded(now);
-    return encodeGroup(seq, slots, bytesMax);
+    return encodeGroup(seq, slots, bytesMax, momentOf(this.clock));
   }
 }

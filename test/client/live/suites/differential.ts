@@ -161,6 +161,8 @@ async function outcomeOf(call: () => unknown): Promise<string> {
     }));
   return JSON.stringify(outcome ?? 'done', (key, value) => {
     if (VARYING.includes(key)) return true;
+    // The client's LockState lacks this field of a list, and so does the fake.
+    if (key === 'heldMs') return undefined;
     return value?.constructor === Object ? Object.fromEntries(Object.entries(value).sort()) : value;
   });
 }

@@ -131,7 +131,7 @@ export async function listed(http: HttpClient): Promise<unknown[]> {
   });
   const { locks } = await expectStatus(served, 200);
   for (const lock of locks) {
-    delete lock.ageMs;
+    for (const field of ['ageMs', 'heldMs', 'heldAtLeast']) delete lock[field];
     for (const holder of lock.holders) delete holder.expiresInMs;
     lock.holders.sort((a: any, b: any) => a.fencingToken - b.fencingToken);
   }

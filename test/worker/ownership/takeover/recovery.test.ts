@@ -13,7 +13,7 @@ import { journalKey, NEW_SLOT } from '../../../../src/storage/slots/records.ts';
 import { claimed } from '../../../lock/journal/effect-rig.ts';
 import { setLimits } from '../../rig.ts';
 
-const ME = { term: 'me', endedKeepMs: 1_000, now: () => 1 };
+const ME = { term: 'me', endedKeepMs: 1_000, now: () => 1, wallMs: () => 1 };
 
 /** An entry of `term` that grants a lock, as the effect `number` of its slot. */
 type Grant = readonly [term: string, slot: number, number: number];

@@ -2,6 +2,7 @@ import { expect, it, vi, onTestFinished } from 'vitest';
 import { arrivedSlot } from '../../../../src/worker/ownership/handover/arrived-slot.ts';
 import type { OwnedSlot } from '../../../../src/worker/term/owned-slot.ts';
 import { Checkpoints } from '../../../../src/worker/term/checkpoints/checkpoints.ts';
+import { systemClock } from '../../../../src/platform/clock.ts';
 import { LIMITS } from '../../../../src/platform/limits.ts';
 import { GROUPS } from '../../../../src/lock/journal/group-checkpoint.ts';
 import { Arena } from '../../../../src/lock/table/arena.ts';
@@ -25,9 +26,15 @@ it('writes the record of a slot from another shard only once in a commit', () =>
     'here',
     { state: 'low', shareBytes: Infinity, slots: 0, unmeasuredBytes: 0 },
     () => undefined,
+    systemClock,
   );
   const record = { epoch: 2, shard: 's1', term: 'here', checkpoint: null, pending: true };
-  const owned = arrivedSlot({ slot: SLOT, record, chunks: [], frozenAt: 0 }, 0, 1_000, new Arena());
+  const owned = arrivedSlot(
+    { slot: SLOT, record, chunks: [], frozenAt: 0 },
+    { now: 0, wallMs: 0 },
+    1_000,
+    new Arena(),
+  );
   expect(checkpoints.arrive(owned, [])).toBe(true);
   checkpoints.markDirty(owned, 1);
   const putsOf = (seq: number): string[] =>
@@ -44,10 +51,16 @@ it('writes no checkpoint of an inherited slot until the takeover has been over f
     'here',
     { state: 'enough', shareBytes: Infinity, slots: 0, unmeasuredBytes: 0 },
     () => undefined,
+    systemClock,
   );
   const record = { epoch: 2, shard: 's1', term: 'here', checkpoint: null, pending: true };
   for (const slot of [1, 2]) {
-    const owned = arrivedSlot({ slot, record, chunks: [], frozenAt: 0 }, 0, 1_000, new Arena());
+    const owned = arrivedSlot(
+      { slot, record, chunks: [], frozenAt: 0 },
+      { now: 0, wallMs: 0 },
+      1_000,
+      new Arena(),
+    );
     owned.record = { ...owned.record, segments: [{ term: 'dead', from: 1, to: null }] };
     checkpoints.add(owned, 100 * slot);
   }
@@ -67,10 +80,16 @@ it.each([
     'here',
     { state: 'enough', shareBytes: Infinity, slots: 0, unmeasuredBytes: 0 },
     () => undefined,
+    systemClock,
   );
   const record = { epoch: 2, shard: 's1', term: 'dead', checkpoint: null, pending: true };
   for (let slot = 0; slot < 10; slot++) {
-    const owned = arrivedSlot({ slot, record, chunks: [], frozenAt: 0 }, 0, 1_000, new Arena());
+    const owned = arrivedSlot(
+      { slot, record, chunks: [], frozenAt: 0 },
+      { now: 0, wallMs: 0 },
+      1_000,
+      new Arena(),
+    );
     owned.record = { ...owned.record, segments: [{ term: 'dead', from: 1, to: null }] };
     if (isChanged) owned.slot.counter++;
     vi.spyOn(owned.slot, 'sizeBytes', 'get').mockReturnValue(100 * LIMITS.inheritedBytesPerMs);
@@ -99,12 +118,12 @@ class Commits {
     slots: 0,
     unmeasuredBytes: 0,
   };
-  readonly checkpoints = new Checkpoints('here', this.space, () => undefined);
+  readonly checkpoints = new Checkpoints('here', this.space, () => undefined, systemClock);
   entryBytes = ENTRY_BYTES;
   groups = 0;
   readonly slots = Array.from({ length: SLOTS }, (_, slot) => {
     const record = { epoch: 2, shard: 's1', term: 'here', checkpoint: null, pending: true };
-    return arrivedSlot({ slot, record, chunks: [], frozenAt: 0 }, 0, 1_000, new Arena());
+    return arrivedSlot({ slot, record, chunks: [], frozenAt: 0 }, { now: 0, wallMs: 0 }, 1_000, new Arena());
   });
   seq = 0;
   now = 0;

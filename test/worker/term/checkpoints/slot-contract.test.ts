@@ -1,5 +1,6 @@
 import { beforeEach, expect, it } from 'vitest';
 import { Slot } from '../../../../src/lock/slot.ts';
+import { systemClock } from '../../../../src/platform/clock.ts';
 import { NEW_SLOT } from '../../../../src/storage/slots/records.ts';
 import { Checkpoints, type Leaving } from '../../../../src/worker/term/checkpoints/checkpoints.ts';
 import { cleanSlot, type OwnedSlot } from '../../../../src/worker/term/owned-slot.ts';
@@ -13,7 +14,7 @@ beforeEach(() => {
   leaving = [];
   seq = 0;
   const space = { state: 'low' as const, shareBytes: Infinity, slots: 0, unmeasuredBytes: 0 };
-  checkpoints = new Checkpoints(TERM, space, () => leaving.shift());
+  checkpoints = new Checkpoints(TERM, space, () => leaving.shift(), systemClock);
 });
 
 const violation = () => checkpoints.contract.violation?.message;

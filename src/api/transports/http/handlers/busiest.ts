@@ -14,12 +14,14 @@ export function busiestOf(
   sinceMs: number,
 ): object {
   const locks = visible(scope, responses).map(([name, parts]) => {
-    const { heldMs, queueLength, holders } = parts.find(({ state }) => state !== undefined)?.state ?? FREE;
+    const { heldMs, heldAtLeast, queueLength, holders } =
+      parts.find(({ state }) => state !== undefined)?.state ?? FREE;
     return {
       name,
       waited: sum(parts.map(({ waited }) => waited)),
       taken: sum(parts.map(({ taken }) => taken)),
       heldMs,
+      heldAtLeast,
       queueLength,
       holders: holders.map((holder) => {
         return { ...holder, expiresInMs: Math.max(0, Math.floor(holder.expiresInMs - sinceMs)) };

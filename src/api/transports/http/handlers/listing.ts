@@ -38,6 +38,7 @@ import {
   readListEntry,
   readListPage,
 } from '../../../../protocol/binary/page.ts';
+import { renderHeld } from '../../../../protocol/claim-fields.ts';
 import { checkName, checkOwner, decodeText } from '../../../../protocol/field-checks.ts';
 import type { Connection } from '../../../connections/connections.ts';
 import { reportShed } from '../../../admission/expensive-reads.ts';
@@ -284,7 +285,7 @@ class Listing implements Connection {
       const name = JSON.stringify(decodeText(nameBytes, 0, nameBytes.length));
       const members = isJobs
         ? `"name":${name},"last":${decodeText(source.bytes, page.stateAt, at - page.stateAt)}`
-        : renderState(source, response, name);
+        : renderState(source, response, name) + (page.held ? `,${renderHeld(page.held)}` : '');
       entries.push({
         slot: page.slot,
         key,
