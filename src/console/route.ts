@@ -14,18 +14,26 @@ export interface Route {
   readonly query: URLSearchParams;
 }
 
+/** These pages have no parameters, so a `/` or `?` in a typed address is part of the name. */
+const WITH_NAME = /^(lock)\/(.*)$/s;
+
 function readRoute(): Route {
-  const [path, query] = location.hash.replace(/^#\/?/, '').split('?', 2);
-  const [page, name = ''] = path.split('/', 2);
-  return { page, name: decode(name), query: new URLSearchParams(query) };
+  const address = location.hash.replace(/^#\/?/, '');
+  const named = WITH_NAME.exec(address);
+  if (named !== null) return { page: named[1], name: decode(named[2]), query: new URLSearchParams() };
+  const [path, ...query] = address.split('?');
+  return { page: path.split('/')[0], name: '', query: new URLSearchParams(query.join('?')) };
 }
 
+/** In a typed address, the browser encodes spaces and letters, but leaves a `%` as it is. */
 function decode(text: string): string {
-  try {
-    return decodeURIComponent(text);
-  } catch {
-    return text;
-  }
+  return text.replace(/(?:%[\da-f]{2})+/gi, (encoded) => {
+    try {
+      return decodeURIComponent(encoded);
+    } catch {
+      return encoded;
+    }
+  });
 }
 
 export function useRoute(): Route {

@@ -246,7 +246,7 @@ export const STAGES: readonly Stage[] = [
       'deploy/helm.tools',
       'deploy/image.tools',
       'deploy/kubernetes.tools',
-      'e2e/console.tools',
+      'e2e/console',
       'e2e/logs.tools',
     ],
     workers: 1,

@@ -1,7 +1,6 @@
 /** Tests the lock console in a real browser, against a real server under load. */
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import axe, { type AxeResults } from 'axe-core';
 import { exportJWK, generateKeyPair, SignJWT } from 'jose';
 import type { Browser, Page, Route } from 'playwright-core';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
@@ -12,14 +11,13 @@ import { openChromium } from '../../harness/servers/programs/chromium.ts';
 import { type HoldfastServer, startHoldfast, temporaryFolder } from '../../harness/servers/holdfast.ts';
 import { nginxMissing, startNginx } from '../../harness/servers/nginx.ts';
 import { until } from '../../harness/patience.ts';
+import { barriersOn, openConsole, signIn } from './console/browser.ts';
 
 /** The size limit of all files together, compressed. */
 const BYTES_MAX = 150_000;
 const EVIL = '<img src=x onerror=alert(1)>';
 const BUSY = 'report/nightly';
 const WAITERS = ['first in line', 'second in line'];
-
-const PHONE = { width: 360, height: 740 };
 
 const keys = { admin: makeKey(), reader: makeKey(), worker: makeKey(), operator: makeKey() };
 
@@ -33,8 +31,6 @@ let held: Lock;
 let waits: Promise<Lock>[];
 let isOver = false;
 let load: Promise<void>;
-/** Unexpected behaviour of the pages: dialogs, errors and external requests. */
-const surprises: string[] = [];
 
 beforeAll(async () => {
   folder = await temporaryFolder();
@@ -95,24 +91,8 @@ async function work(): Promise<void> {
   for (let i = 0; !isOver; i++) await client.using(`order-${i % 20}`, {}, async () => {});
 }
 
-async function openPage(hash: string, url = server.url): Promise<Page> {
-  const page = await browser!.newPage();
-  onTestFinished(() => page.close());
-  page.on('dialog', (dialog) => void surprises.push(`a dialog: ${dialog.message()}`));
-  page.on('pageerror', (error) => void surprises.push(String(error)));
-  page.on('console', (message) => {
-    if (message.text().includes('Content Security Policy')) surprises.push(message.text());
-  });
-  page.on('request', (request) => {
-    if (!request.url().startsWith(url)) surprises.push(`a request to ${request.url()}`);
-  });
-  await page.goto(`${url}/console${hash}`);
-  return page;
-}
-
-async function signIn(page: Page, { key }: { key: string }): Promise<void> {
-  await page.getByLabel('API key or access token').fill(key);
-  await page.getByRole('button', { name: 'Sign in' }).click();
+function openPage(hash: string, url = server.url): Promise<Page> {
+  return openConsole(browser!, url, hash);
 }
 
 /** Changes the activity counters that the page receives, so that health does not depend on this machine's speed. */
@@ -141,46 +121,6 @@ async function post(path: string, body: object, { key } = keys.admin): Promise<R
   const reply = (await response.json()) as Record<string, unknown>;
   expect(response.status, JSON.stringify(reply)).toBe(200);
   return reply;
-}
-
-/** Runs in the page. Lists the controls that are cut off, and the ordinary words that span two lines. */
-const PHONE_FAULTS = `(() => {
-  const found = [...document.querySelectorAll('button, input, select, td a, th a')]
-    .filter((control) => control.getBoundingClientRect().right > innerWidth)
-    .map((control) => 'cut off: ' + control.textContent);
-  const texts = document.createTreeWalker(document.body, NodeFilter.SHOW_TEXT);
-  const range = document.createRange();
-  while (texts.nextNode()) {
-    for (const word of texts.currentNode.data.matchAll(/\\b[a-z]{2,20}\\b/gi)) {
-      range.setStart(texts.currentNode, word.index);
-      range.setEnd(texts.currentNode, word.index + word[0].length);
-      const lines = new Set([...range.getClientRects()].map(({ top }) => top));
-      if (lines.size > 1) found.push('broken: ' + word[0]);
-    }
-  }
-  return found;
-})()`;
-
-/** Returns serious accessibility violations in both colour schemes, and any overflow on a phone screen. */
-async function barriersOn(page: Page): Promise<string[]> {
-  await page.evaluate(axe.source);
-  const found: string[] = [];
-  for (const colorScheme of ['light', 'dark'] as const) {
-    await page.emulateMedia({ colorScheme });
-    const { violations } = await page.evaluate<AxeResults>('axe.run({ resultTypes: ["violations"] })');
-    for (const { id, impact, nodes } of violations) {
-      if (impact === 'serious' || impact === 'critical') found.push(`${colorScheme} ${id}: ${nodes[0].html}`);
-    }
-  }
-  const size = page.viewportSize()!;
-  await page.setViewportSize(PHONE);
-  // The charts adapt to the new width within two frames.
-  await page.evaluate('new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)))');
-  found.push(...(await page.evaluate<string[]>(PHONE_FAULTS)));
-  const width = await page.evaluate<number>('document.documentElement.scrollWidth');
-  if (width > PHONE.width) found.push(`it is ${width} pixels wide on a phone`);
-  await page.setViewportSize(size);
-  return found;
 }
 
 test('the console is small, cacheable, and allows no external resources', async () => {
@@ -269,7 +209,6 @@ test('an admin looks around, and releases a lock by force', async ({ skip }) => 
   await page.getByRole('link', { name: 'Access' }).click();
   await page.getByRole('table', { name: 'API keys' }).getByText('visitor').waitFor();
   expect(await barriersOn(page)).toEqual([]);
-  expect(surprises).toEqual([]);
 });
 
 test('behind the supplied nginx, an admin releases a lock by force', async ({ skip }) => {
@@ -285,7 +224,6 @@ test('behind the supplied nginx, an admin releases a lock by force', async ({ sk
   await dialog.getByRole('button', { name: 'Release by force' }).click();
   await page.getByText('1 claim released by force.').waitFor();
   expect((await client.get(name)).holders).toEqual([]);
-  expect(surprises).toEqual([]);
 });
 
 test('a reader with an access token sees the lock and is offered no forced release', async ({ skip }) => {
@@ -297,7 +235,6 @@ test('a reader with an access token sees the lock and is offered no forced relea
   await page.getByRole('link', { name: 'Access' }).click();
   await page.getByText('visitor from elsewhere').first().waitFor();
   expect(await page.getByRole('table', { name: 'API keys' }).count()).toBe(0);
-  expect(surprises).toEqual([]);
 });
 
 test.for(['**/v1/cluster', '**/v1/activity?*'])(
@@ -312,8 +249,7 @@ test.for(['**/v1/cluster', '**/v1/activity?*'])(
     expect(await page.locator('figure').count()).toBe(0);
     await page.getByRole('link', { name: 'Locks' }).click();
     await page.getByRole('link', { name: EVIL }).first().waitFor();
-    expect(surprises).toEqual([]);
-  },
+    },
 );
 
 test('the overview lists the gateways', async ({ skip }) => {
@@ -344,7 +280,6 @@ test('the overview names the alert whose condition holds, and keeps its range in
   const lastDay = page.waitForResponse('**/v1/activity/history?rangeMs=86400000');
   await page.getByRole('link', { name: '24 hours' }).click();
   expect([(await lastDay).status(), new URL(page.url()).hash]).toEqual([200, '#/?range=24h']);
-  expect(surprises).toEqual([]);
 });
 
 test('the lock list is sorted and paged as its URL says, and admits when it is partial', async ({ skip }) => {
@@ -382,7 +317,6 @@ test('the lock list is sorted and paged as its URL says, and admits when it is p
   await page.getByText('only a part of the list: 5,000 matches').waitFor();
   await page.getByRole('link', { name: 'Next part' }).click();
   await page.getByText('only a part of the list: 120 matches').waitFor();
-  expect(surprises).toEqual([]);
 });
 
 test('a section shows that it is loading, why it failed, and recovers', async ({ skip }) => {
@@ -410,7 +344,6 @@ test('a section shows that it is loading, why it failed, and recovers', async ({
     .getByRole('alert')
     .getByText(/Could not update the current activity.*Showing data from/)
     .waitFor();
-  expect(surprises).toEqual([]);
 });
 
 test('the shards page shows owners, sizes and the progress of a move', async ({ skip }) => {
@@ -441,5 +374,4 @@ test('the shards page shows owners, sizes and the progress of a move', async ({ 
   await post('/v1/shards/pause', {}, keys.operator);
   await page.getByRole('heading', { name: 'Move paused' }).waitFor();
   expect(await barriersOn(page)).toEqual([]);
-  expect(surprises).toEqual([]);
 });

@@ -1,92 +1,131 @@
-/** Asks an admin for the reason for a forced release, and shows which holders it affects. */
-import { useEffect, useRef, useState } from 'preact/hooks';
-import type { Holder } from '../state/responses.ts';
-import { Name, Owner } from '../parts.tsx';
-import { request, lockPath, readLock, type Rejection } from '../state/service.ts';
+/**
+ * Asks an admin for the reason for a forced release, and releases the claims that it shows. Each is named by its
+ * fencing token, so a client that gets the lock in the meantime keeps it, and a retry is harmless.
+ */
+import type { ComponentChildren } from 'preact';
+import { useState } from 'preact/hooks';
+import { Confirm } from '../confirm.tsx';
 import { count, counted } from '../format.ts';
+import { Name, Owner } from '../parts.tsx';
+import type { Holder } from '../state/responses.ts';
+import { lockPath, readLock, type Rejection, request } from '../state/service.ts';
+
+/** Browsers open about this many connections to one server. */
+const OPEN_RELEASES_MAX = 6;
+const REASON_BYTES_MAX = 256;
+
+/** By fencing token. `ended`: before its release. `unknown`: the release may have taken effect. */
+type Outcomes = Map<number, 'released' | 'ended' | 'unknown'>;
 
 interface ForceDialogProps {
   readonly name: string;
+  /** The claims as they were when the dialog opened. */
   readonly holders: readonly Holder[];
-  /** True if `holders` are all the holders of the lock. */
-  readonly isAll: boolean;
   readonly queueLength: number;
-  /** Receives a success message, or '' if nothing was released. */
-  readonly onEnd: (done: string) => void;
+  /** Receives a report, or undefined if the admin has cancelled and nothing has changed. */
+  readonly onEnd: (report: ComponentChildren) => void;
 }
 
-const SHOWN_MAX = 10;
-
-export function ForceDialog({ name, holders, isAll, queueLength, onEnd }: ForceDialogProps) {
-  const dialog = useRef<HTMLDialogElement>(null);
+export function ForceDialog({ name, holders, queueLength, onEnd }: ForceDialogProps) {
   const [reason, setReason] = useState('');
-  const [rejected, setRejected] = useState('');
-  useEffect(() => dialog.current!.showModal(), []);
-  const release = async (event: Event): Promise<void> => {
-    event.preventDefault();
-    try {
-      const released = await forceRelease(name, holders, reason);
-      onEnd(`${counted(released, 'claim')} released by force.`);
-    } catch (error) {
-      const { code, message } = error as Rejection;
-      setRejected(
-        code === 'not_held' ? 'This claim has ended in the meantime. Nothing was released.' : message,
-      );
-    }
-  };
+  const [outcomes] = useState<Outcomes>(() => new Map());
+  const isOne = holders.length === 1;
   return (
-    <dialog ref={dialog} aria-labelledby="force-title" onClose={() => onEnd('')}>
-      <form onSubmit={(event) => void release(event)}>
-        <h2 id="force-title">
+    <Confirm
+      title={
+        <>
           Release <Name text={name} /> by force?
-        </h2>
-        <p>{isAll ? 'The lock will be taken from' : 'One of several claims will be released, held by'}</p>
-        <ul>
-          {holders.slice(0, SHOWN_MAX).map(({ owner, fencingToken }) => (
-            <li key={fencingToken}>
-              <Owner owner={owner} /> <span class="quiet">fencing token {fencingToken}</span>
-            </li>
-          ))}
-          {holders.length > SHOWN_MAX && <li>and {counted(holders.length - SHOWN_MAX, 'other')}</li>}
-        </ul>
-        <p>
-          This does not stop the holders: they may still be working on what the lock protects.{' '}
-          {queueLength > 0 && `${count(queueLength)} waiting: the next waiter gets the lock immediately.`}
-        </p>
-        <label for="reason">Reason, for the audit log</label>
-        <input
-          id="reason"
-          required
-          maxLength={200}
-          autocomplete="off"
-          value={reason}
-          onInput={(event) => setReason(event.currentTarget.value)}
-        />
-        <p role="alert" class="bad">
-          {rejected}
-        </p>
-        <div class="actions">
-          <button type="button" onClick={() => dialog.current!.close()}>
-            Cancel
-          </button>
-          <button type="submit" class="danger">
-            Release by force
-          </button>
-        </div>
-      </form>
-    </dialog>
+        </>
+      }
+      action="Release by force"
+      onConfirm={() => releaseAll(name, holders, reason, outcomes)}
+      onClose={() => onEnd(outcomes.size > 0 ? <Report holders={holders} outcomes={outcomes} /> : undefined)}
+    >
+      <p>Only {isOne ? 'this claim' : `these ${count(holders.length)} claims`} will be released:</p>
+      <Claims holders={holders} label="Claims to release" />
+      <p>
+        {isOne ? 'Its holder' : 'A holder'} learns of this only afterwards, and may still be working on what the
+        lock protects.{' '}
+        {queueLength > 0 &&
+          `${counted(queueLength, 'client')} waiting: the next one gets the lock at once, unless another claim or a lock delay blocks it.`}
+      </p>
+      <label for="reason">Reason (shown in the history, if the service keeps an audit log)</label>
+      <input
+        id="reason"
+        required
+        autofocus
+        autocomplete="off"
+        value={reason}
+        onInput={(event) => setReason(event.currentTarget.value)}
+      />
+    </Confirm>
   );
 }
 
-/**
- * A single claim is identified by its fencing token, so that a client that got the lock in the meantime is
- * not affected.
- */
-async function forceRelease(name: string, holders: readonly Holder[], reason: string): Promise<number> {
-  const query = new URLSearchParams({ force: 'true', reason });
-  if (holders.length === 1) query.set('fencingToken', String(holders[0].fencingToken));
+/** Releases the claims that may still be held. The first failure stops it. */
+async function releaseAll(
+  name: string,
+  holders: readonly Holder[],
+  reason: string,
+  outcomes: Outcomes,
+): Promise<void> {
+  if (new TextEncoder().encode(reason).length > REASON_BYTES_MAX)
+    throw new Error(`The reason is too long: it may have ${REASON_BYTES_MAX} bytes.`);
   // After the release, it would be too late to learn that the path leads to another lock.
   await readLock(name);
-  const { released } = await request<{ released: number }>(`${lockPath(name)}?${query}`, 'DELETE');
-  return released;
+  const open = stillOpen(holders, outcomes).map(({ fencingToken }) => fencingToken);
+  let failure: Rejection | undefined;
+  const loops = Array.from({ length: OPEN_RELEASES_MAX }, async () => {
+    while (failure === undefined && open.length > 0) {
+      const token = open.shift()!;
+      const query = new URLSearchParams({ force: 'true', reason, fencingToken: String(token) });
+      try {
+        await request(`${lockPath(name)}?${query}`, 'DELETE');
+        outcomes.set(token, 'released');
+      } catch (error) {
+        const { code } = error as Rejection;
+        if (code === 'not_held') outcomes.set(token, outcomes.has(token) ? 'released' : 'ended');
+        else failure = error as Rejection;
+        if (code === 'no_response' || code === 'outcome_unknown') outcomes.set(token, 'unknown');
+      }
+    }
+  });
+  await Promise.all(loops);
+  if (failure === undefined) return;
+  const left = counted(stillOpen(holders, outcomes).length, 'claim');
+  throw new Error(`${failure.message} ${left} may still be held. It is safe to try again.`);
+}
+
+function stillOpen(holders: readonly Holder[], outcomes: Outcomes): Holder[] {
+  return holders.filter(({ fencingToken }) => (outcomes.get(fencingToken) ?? 'unknown') === 'unknown');
+}
+
+function Report({ holders, outcomes }: { readonly holders: readonly Holder[]; readonly outcomes: Outcomes }) {
+  const ended = holders.filter(({ fencingToken }) => outcomes.get(fencingToken) === 'ended');
+  const left = stillOpen(holders, outcomes).length;
+  const released = holders.length - ended.length - left;
+  return (
+    <>
+      <p class={released === holders.length ? 'good' : 'warn'}>
+        {released > 0 && `${counted(released, 'claim')} released by force.`}
+        {ended.length === holders.length && 'Nothing was released.'}
+        {left > 0 && ` ${counted(left, 'claim')} may still be held.`}
+        {ended.length > 0 && ` ${counted(ended.length, 'claim')} had already ended:`}
+      </p>
+      {ended.length > 0 && <Claims holders={ended} label="Claims that had already ended" />}
+    </>
+  );
+}
+
+function Claims({ holders, label }: { readonly holders: readonly Holder[]; readonly label: string }) {
+  return (
+    // A long list scrolls, and the keyboard can scroll it, too.
+    <ul class="claims" aria-label={label} tabIndex={0}>
+      {holders.map(({ owner, fencingToken }) => (
+        <li key={fencingToken}>
+          <Owner owner={owner} /> <span class="quiet token">fencing token {fencingToken}</span>
+        </li>
+      ))}
+    </ul>
+  );
 }

@@ -1,5 +1,7 @@
 /** One lock: who holds it, who waits for it, and what happened to it. */
+import type { ComponentChildren } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
+import { Result } from '../confirm.tsx';
 import type { Holder, LockEvent, LockState } from '../state/responses.ts';
 import { ForceDialog } from './force.tsx';
 import { useLive, useNow } from '../state/live.ts';
@@ -20,16 +22,14 @@ export function LockPage({ name, mayForce }: LockPageProps) {
   const state = useLive(path, () => readLock<LockState>(name, '?waiters=true'), STATE_EVERY_MS);
   const age = Math.max(0, useNow() - state.at);
   const [forced, setForced] = useState<readonly Holder[]>();
-  const [done, setDone] = useState('');
+  const [report, setReport] = useState<ComponentChildren>();
   const lock = state.value;
   return (
     <>
       <h1>
         <Name text={name} />
       </h1>
-      <p role="status" class="good">
-        {done}
-      </p>
+      <Result>{report}</Result>
       <Loaded live={state} what="the lock">
         {(value) => (
           <>
@@ -50,11 +50,10 @@ export function LockPage({ name, mayForce }: LockPageProps) {
         <ForceDialog
           name={name}
           holders={forced}
-          isAll={forced.length === lock?.holders.length}
           queueLength={lock?.queueLength ?? 0}
-          onEnd={(text) => {
+          onEnd={(result) => {
             setForced(undefined);
-            setDone(text);
+            setReport(result);
           }}
         />
       )}
