@@ -29,6 +29,7 @@ class Matches {
   released = 0;
   /** Claims that had ended by the time of their release. */
   ended = 0;
+  readonly endedSample: { name: string; fencingToken: number }[] = [];
   readonly sample: { name: string; owner: string; sessionOwner: string | undefined; fencingToken: number }[] =
     [];
   /** Arrays of `Claim` as JSON, because millions of objects would exceed the heap. */
@@ -62,11 +63,13 @@ export async function forceMatching(flags: ForceFlags): Promise<void> {
       throw error;
     }
   }
-  const { matched, released, ended, sample } = matches;
-  if (flags.json) writeJson({ matched, released, ended, sample });
-  else if (flags.yes) process.stdout.write(`${matches.progress}.\n`);
+  const { matched, released, ended, sample, endedSample } = matches;
+  if (flags.json) writeJson({ matched, released, ended, sample, endedSample });
+  else if (flags.yes) report(matches);
   else if (matched > 0)
-    process.stdout.write('Nothing was released. To release them, add --yes and --reason.\n');
+    process.stdout.write(
+      'Nothing was released. Add --yes and --reason to release the claims that match then.\n',
+    );
   // A cleanup script that finds nothing to do has succeeded, so it gets exit code 0 and nothing on standard error.
   if (matched === 0 && !flags.json)
     process.stdout.write(`Nothing matched: no claim has ${describeFilter(flags)}.\n`);
@@ -123,6 +126,16 @@ function describe({ matched, sample }: Matches): void {
   });
 }
 
+function report({ progress, ended, endedSample }: Matches): void {
+  process.stdout.write(`${progress}${ended === 0 ? '.' : ended > SAMPLE ? ', such as:' : ':'}\n`);
+  if (ended === 0) return;
+  writeTable({
+    header: ['NAME', 'FENCING TOKEN'],
+    rows: endedSample.map(({ name, fencingToken }) => [name, String(fencingToken)]),
+    layout: { text: ['NAME'], optional: [] },
+  });
+}
+
 async function release(client: Holdfast, matches: Matches, reason: string): Promise<void> {
   // The first failure closes the generator, which stops all loops.
   const claims = matches.claims();
@@ -133,7 +146,7 @@ async function release(client: Holdfast, matches: Matches, reason: string): Prom
         matches.released++;
       } catch (error) {
         if (!(error instanceof HoldfastError) || error.code !== 'not_held') throw error;
-        matches.ended++;
+        if (matches.ended++ < SAMPLE) matches.endedSample.push({ name, fencingToken });
       }
     }
   });
