@@ -36,7 +36,7 @@ async function contend(client: Holdfast, owner: string, signal: AbortSignal): Pr
 
 async function takePicture(browser: Browser, url: string, name: string): Promise<string> {
   const path = join(out, `console-${name}.png`);
-  const page = await browser.newPage({ viewport: { width: 1_200, height: 600 } });
+  const page = await browser.newPage({ viewport: { width: 1_200, height: 320 } });
   await page.goto(url);
   await pause(PAGE_MS);
   await page.getByText(/^Loading/).waitFor({ state: 'hidden' });
@@ -53,6 +53,26 @@ async function pictureOfLock(browser: Browser, url: string): Promise<string> {
     takePicture(browser, page, 'lock').finally(() => done.abort()),
     ...Array.from({ length: CONTENDERS }, (_, i) => contend(client, `report-worker-${i + 1}`, done.signal)),
   ]);
+  return picture;
+}
+
+/** One job has failed, one is running, and the others have succeeded. */
+async function pictureOfJobs(browser: Browser, url: string): Promise<string> {
+  await using client = new Holdfast({ url });
+  const today = new Date().toISOString().slice(0, 10);
+  const run = <T>(name: string, owner: string, work: () => Promise<T>) =>
+    client.once(name, today, { owner }, work);
+  await run('backup/orders', 'cron-1', () => pause(HOLD_MS));
+  await run('sessions/cleanup', 'cron-2', () => pause(HOLD_MS / 10));
+  await run('billing/invoices', 'cron-2', () =>
+    pause(HOLD_MS / 2).then(() => Promise.reject(new Error('on purpose'))),
+  ).catch(() => {});
+  let picture = '';
+  await run(
+    'search/reindex',
+    'cron-1',
+    async () => (picture = await takePicture(browser, `${url}/console#/jobs`, 'jobs')),
+  );
   return picture;
 }
 
@@ -75,11 +95,12 @@ await runScenario(command, async (cluster) => {
   // Under the load, the audit log may lag behind, and this page would wait for its history.
   const audited = await startSystem(cluster, { audit: true });
   const lock = await pictureOfLock(browser, audited.targets[0].server.url);
+  const jobs = await pictureOfJobs(browser, audited.targets[0].server.url);
   await audited.cluster.kill();
   const system = await startSystem(cluster);
   const [pictures] = await Promise.all([
     picturesUnderLoad(browser, system),
     applyLoad(system, { ...LOAD, seconds: seconds + PICTURES_SECONDS }),
   ]);
-  return { pictures: [lock, ...pictures] };
+  return { pictures: [lock, jobs, ...pictures] };
 });

@@ -9,7 +9,7 @@ interface ConfirmProps {
   /** Makes the change. If it throws, the dialog stays open and shows the error. */
   readonly onConfirm: () => Promise<void>;
   /** Called when the dialog has closed, whether or not the change was made. */
-  readonly onClose: () => void;
+  readonly onClose: (isDone: boolean) => void;
   readonly children: ComponentChildren;
 }
 
@@ -34,7 +34,8 @@ export function Confirm({ title, action, onConfirm, onClose, children }: Confirm
     }
   };
   // Closing can't take back a request that is on its way, so the dialog stays until the result is known.
-  const closed = (): void => (phase.current === 'working' ? dialog.current!.showModal() : onClose());
+  const closed = (): void =>
+    phase.current === 'working' ? dialog.current!.showModal() : onClose(phase.current === 'done');
   return (
     <dialog ref={dialog} aria-labelledby="confirm-title" onClose={closed}>
       <form onSubmit={(event) => void confirm(event)}>
@@ -63,7 +64,7 @@ export function Result({ children }: { readonly children: ComponentChildren }) {
     if (children) box.current!.focus();
   }, [children]);
   return (
-    <div ref={box} role="status" tabIndex={-1}>
+    <div ref={box} class="result" role="status" tabIndex={-1}>
       {children}
     </div>
   );

@@ -13,6 +13,11 @@ export function duration(ms: number): string {
   return pair(ms, DAY, 'd', HOUR, 'h');
 }
 
+/** The length of a hold or a wait, of which the service may know only a lower bound. */
+export function lasted(ms: number, isLowerBound: boolean | undefined): string {
+  return `${isLowerBound ? 'at least ' : ''}${duration(ms)}`;
+}
+
 function pair(ms: number, large: number, largeName: string, small: number, smallName: string): string {
   const rest = Math.floor((ms % large) / small);
   return `${Math.floor(ms / large)} ${largeName}${rest === 0 ? '' : ` ${rest} ${smallName}`}`;

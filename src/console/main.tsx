@@ -4,27 +4,41 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import { AccessPage } from './pages/access.tsx';
 import type { Caller } from './state/responses.ts';
 import { ContentionPage } from './pages/contention.tsx';
-import { useLive } from './state/live.ts';
+import { type Live, Outage, useLive } from './state/live.ts';
+import { JobPage } from './pages/job.tsx';
+import { JobsPage } from './pages/jobs.tsx';
 import { LockPage } from './pages/lock.tsx';
 import { LocksPage } from './pages/locks.tsx';
 import { OverviewPage } from './pages/overview.tsx';
 import { type Route, useRoute } from './route.ts';
-import { request, useKey } from './state/service.ts';
+import { ping, request, useKey, whenKeyRejected } from './state/service.ts';
 import { Loaded } from './parts.tsx';
 import { ShardsPage } from './pages/shards.tsx';
 import { SignIn } from './pages/sign-in.tsx';
 
 const CALLER_EVERY_MS = 60_000;
+const PING_EVERY_MS = 2_000;
 const PAGES = [
   ['', 'Overview'],
   ['locks', 'Locks'],
+  ['jobs', 'Jobs'],
   ['contention', 'Contention'],
   ['shards', 'Shards'],
   ['access', 'Access'],
 ] as const;
 
+function Root() {
+  const { rejection } = useLive('ping', ping, PING_EVERY_MS);
+  return (
+    <Outage.Provider value={rejection}>
+      <App />
+    </Outage.Provider>
+  );
+}
+
 function App() {
   const [signIns, setSignIns] = useState(0);
+  const [notice, setNotice] = useState('');
   const live = useLive(`${signIns}`, () => request<Caller>('caller'), CALLER_EVERY_MS);
   const { value: caller, rejection } = live;
   const route = useRoute();
@@ -32,7 +46,13 @@ function App() {
     addEventListener('keydown', searchOnSlash);
     return () => removeEventListener('keydown', searchOnSlash);
   }, []);
-  if (rejection?.status === 401) return <SignIn onDone={() => setSignIns(signIns + 1)} />;
+  const signOut = (why: string): void => {
+    useKey('');
+    setNotice(why);
+    setSignIns(signIns + 1);
+  };
+  useEffect(() => whenKeyRejected((why) => caller && signOut(`You have been signed out. ${why}`)));
+  if (rejection?.status === 401) return <SignIn notice={notice} onDone={() => setSignIns(signIns + 1)} />;
   if (caller === undefined) {
     return (
       <main class="alone">
@@ -42,14 +62,10 @@ function App() {
       </main>
     );
   }
-  const signOut = (): void => {
-    useKey('');
-    setSignIns(signIns + 1);
-  };
   return (
     <>
-      <Header caller={caller} page={route.page} onSignOut={signOut} />
-      <Main route={route} caller={caller} />
+      <Header caller={caller} page={route.page} onSignOut={() => signOut('')} />
+      <Main route={route} caller={live} />
     </>
   );
 }
@@ -61,7 +77,7 @@ interface HeaderProps {
 }
 
 function Header({ caller, page, onSignOut }: HeaderProps) {
-  const shown = page === 'lock' ? 'locks' : page;
+  const shown = page === 'lock' || page === 'job' ? `${page}s` : page;
   return (
     <header class="top">
       <a class="brand" href="#/">
@@ -88,7 +104,12 @@ function Header({ caller, page, onSignOut }: HeaderProps) {
   );
 }
 
-function Main({ route, caller }: { readonly route: Route; readonly caller: Caller }) {
+interface PageProps {
+  readonly route: Route;
+  readonly caller: Live<Caller>;
+}
+
+function Main({ route, caller }: PageProps) {
   const main = useRef<HTMLElement>(null);
   const path = `${route.page}/${route.name}`;
   const isFirst = useRef(true);
@@ -105,27 +126,32 @@ function Main({ route, caller }: { readonly route: Route; readonly caller: Calle
   );
 }
 
-function Page({ route, caller }: { readonly route: Route; readonly caller: Caller }) {
+function Page({ route, caller }: PageProps) {
+  const isAdmin = caller.value?.rights.includes('admin') ?? false;
   switch (route.page) {
     case '':
       return <OverviewPage query={route.query} />;
     case 'locks':
       return <LocksPage query={route.query} />;
     case 'lock':
-      return <LockPage name={route.name} mayForce={caller.rights.includes('admin')} />;
+      return <LockPage name={route.name} mayForce={isAdmin} />;
+    case 'jobs':
+      return <JobsPage query={route.query} />;
+    case 'job':
+      return <JobPage name={route.name} mayChange={isAdmin} />;
     case 'contention':
       return <ContentionPage query={route.query} />;
     case 'shards':
       return <ShardsPage />;
     case 'access':
-      return <AccessPage caller={caller} />;
+      return <AccessPage live={caller} />;
     default:
-      return <p>There is no such page.</p>;
+      return <h1>There is no such page</h1>;
   }
 }
 
 function titleOf(page: string): string {
-  return PAGES.find(([path]) => path === page)?.[1] ?? 'Lock';
+  return PAGES.find(([path]) => path === page)?.[1] ?? 'Not found';
 }
 
 /** `/` begins a search on every page. */
@@ -138,4 +164,4 @@ function searchOnSlash(event: KeyboardEvent): void {
   else field.focus();
 }
 
-render(<App />, document.body);
+render(<Root />, document.body);

@@ -1,6 +1,7 @@
 /** Small components that several pages use. */
-import type { ComponentChildren } from 'preact';
-import type { Live } from './state/live.ts';
+import { type ComponentChildren, createContext } from 'preact';
+import { useContext } from 'preact/hooks';
+import { type Live, useNow } from './state/live.ts';
 import type { Holder } from './state/responses.ts';
 import { counted, duration, moment } from './format.ts';
 import { linkToLock } from './route.ts';
@@ -9,11 +10,16 @@ interface LoadedProps<T> {
   readonly live: Live<T>;
   /** Completes "Loading …" and "Could not load …". */
   readonly what: string;
+  /** The data is out of date on purpose. */
+  readonly isPaused?: boolean;
   readonly children: (value: T) => ComponentChildren;
 }
 
+/** Around data that is out of date: when it arrived, as `performance.now()`. */
+const StaleSince = createContext<number | undefined>(undefined);
+
 /** Shows data from the service, or says that it is loading, has failed to load, or is out of date. */
-export function Loaded<T>({ live, what, children }: LoadedProps<T>) {
+export function Loaded<T>({ live, what, isPaused, children }: LoadedProps<T>) {
   const { value, rejection } = live;
   return (
     <>
@@ -23,9 +29,42 @@ export function Loaded<T>({ live, what, children }: LoadedProps<T>) {
         </p>
       )}
       <Failed live={live} what={what} />
-      {value !== undefined && <div class={rejection && 'stale'}>{children(value)}</div>}
+      {value !== undefined && (
+        <Dated staleSince={rejection || isPaused ? live.at : undefined}>{children(value)}</Dated>
+      )}
     </>
   );
+}
+
+interface DatedProps {
+  /** Undefined while the data is current. */
+  readonly staleSince: number | undefined;
+  readonly children: ComponentChildren;
+}
+
+/** Greys out data that is out of date, and has each of its tables show the age. */
+export function Dated({ staleSince, children }: DatedProps) {
+  const outer = useContext(StaleSince);
+  return (
+    <StaleSince.Provider value={staleSince ?? outer}>
+      <div class={staleSince === undefined ? undefined : 'stale'}>{children}</div>
+    </StaleSince.Provider>
+  );
+}
+
+/** `06:12:40 (35 s ago)`, for a time from `performance.now()`. */
+export function Since({ at }: { readonly at: number }) {
+  const ageMs = useNow() - at;
+  // Within an alert, a screen reader would otherwise announce every second.
+  return (
+    <span aria-live="off">
+      {moment(Date.now() - ageMs)} <span class="unbroken">({duration(ageMs)} ago)</span>
+    </span>
+  );
+}
+
+export function OutOfDate({ at }: { readonly at: number }) {
+  return <span class="age">out of date: {duration(useNow() - at)} old</span>;
 }
 
 /** Explains why data is missing or out of date. Renders nothing while it is current. */
@@ -36,7 +75,12 @@ export function Failed({ live, what }: Pick<LoadedProps<unknown>, 'live' | 'what
     <div role="alert" class="state bad">
       <span>
         Could not {value === undefined ? 'load' : 'update'} {what}. {rejection.message}
-        {value !== undefined && ` Showing data from ${moment(Date.now() - (performance.now() - at))}.`}
+        {value !== undefined && (
+          <>
+            {' '}
+            Showing data from <Since at={at} />.
+          </>
+        )}
       </span>
       <button type="button" onClick={reload}>
         Try again
@@ -70,13 +114,22 @@ const PHONE_COLUMNS_MAX = 2;
 
 export function Table({ caption, columns, sorting, children }: TableProps) {
   const titles = columns.map((column) => column.replace('#', ''));
+  const staleSince = useContext(StaleSince);
   // main.css labels the cells of a card with these.
   const labels = Object.fromEntries(titles.map((title, i) => [`--label-${i + 1}`, JSON.stringify(title)]));
   return (
     // A table that is too wide scrolls, and the keyboard can scroll it, too.
     <div class="wide" role="region" aria-label={caption} tabIndex={0}>
       <table class={columns.length > PHONE_COLUMNS_MAX ? 'cards' : undefined} style={labels}>
-        <caption>{caption}</caption>
+        <caption>
+          {caption}
+          {staleSince !== undefined && (
+            <>
+              {' '}
+              <OutOfDate at={staleSince} />
+            </>
+          )}
+        </caption>
         <thead class={sorting && 'sortable'}>
           <tr>
             {titles.map((title, i) => (
@@ -100,17 +153,32 @@ export function Table({ caption, columns, sorting, children }: TableProps) {
 /** A word with more characters may not fit on a phone, so it can break anywhere. */
 const WORD_LENGTH_MAX = 24;
 
-/** A client's text, such as a lock name. It wraps after separators, and not within ordinary words. */
-export function Name({ text }: { readonly text: string }) {
+/** Spaces at either end or beside another, and the characters that look like a space or like nothing. */
+const HIDDEN_SPACE = /(^ | $|(?<= ) | (?= )|[^\S ]|[\u200b\u2060])/u;
+
+/** A client's text, such as a lock name. Spaces that a reader would miss are marked. */
+export function Name({ text, isOneLine }: { readonly text: string; readonly isOneLine?: boolean }) {
+  const visible = (part: string) => (isOneLine ? part : <Words text={part} />);
   return (
     <bdi>
+      {text
+        .split(HIDDEN_SPACE)
+        .map((part, i) => (i % 2 === 0 ? visible(part) : <span class="space">{part}</span>))}
+    </bdi>
+  );
+}
+
+/** Wraps after separators, and not within ordinary words. */
+function Words({ text }: { readonly text: string }) {
+  return (
+    <>
       {text.split(/(?<=[-/:._,@ ])/u).map((word, i) => (
         <>
           {i > 0 && <wbr />}
           {word.length > WORD_LENGTH_MAX ? <span class="anywhere">{word}</span> : word}
         </>
       ))}
-    </bdi>
+    </>
   );
 }
 

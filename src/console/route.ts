@@ -2,20 +2,20 @@
  * The current page is stored in the URL fragment. So browsers never send a lock's name with a page request,
  * and the service has to serve only one page.
  *
- *   #/?range=6h  #/locks?prefix=order-&sort=-held  #/lock/order-1  #/contention  #/shards  #/access
+ *   #/?range=6h  #/locks?prefix=order-&sort=-held  #/lock/order-1  #/jobs  #/job/report  #/contention  #/shards  #/access
  */
 import { useEffect, useState } from 'preact/hooks';
 
 export interface Route {
   /** '' is the overview. */
   readonly page: string;
-  /** The rest of the path, decoded: the name of a lock. */
+  /** The rest of the path, decoded: the name of a lock or job. */
   readonly name: string;
   readonly query: URLSearchParams;
 }
 
 /** These pages have no parameters, so a `/` or `?` in a typed address is part of the name. */
-const WITH_NAME = /^(lock)\/(.*)$/s;
+const WITH_NAME = /^(lock|job)\/(.*)$/s;
 
 function readRoute(): Route {
   const address = location.hash.replace(/^#\/?/, '');
@@ -48,6 +48,10 @@ export function useRoute(): Route {
 
 export function linkToLock(name: string): string {
   return `#/lock/${encodeURIComponent(name)}`;
+}
+
+export function linkToJob(name: string): string {
+  return `#/job/${encodeURIComponent(name)}`;
 }
 
 /** Leaves out parameters that are ''. */

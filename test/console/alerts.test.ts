@@ -42,6 +42,8 @@ describe('the rule files', () => {
     'HoldfastOutdatedProcess',
     'HoldfastStandbyBehind',
     'HoldfastQueueing',
+    'HoldfastJobFailed',
+    'HoldfastFiringsFillingUp',
     'HoldfastAuditDropped',
     'HoldfastSinkBehind',
     'HoldfastSinkFailing',

@@ -1,8 +1,9 @@
 /** Tests the lock list's URL parameters, order and pages. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { arrange, pageOf, readView, sortedBy, writeView } from '../../src/console/state/lock-list.ts';
+import { arrange, readView, sortedBy, writeView } from '../../src/console/state/lock-list.ts';
 import type { LockState } from '../../src/console/state/responses.ts';
+import { pageOf } from '../../src/console/state/sections.ts';
 
 const view = (query: string) => readView(new URLSearchParams(query));
 
@@ -50,7 +51,7 @@ test('choosing a column goes to the first page, and choosing it again reverses t
 
 test('the pages contain every lock once, and a page past the end is the last one', () => {
   const locks = Array.from({ length: 101 }, (_, i) => lock(`l-${i}`, '', 1));
-  expect([1, 2, 3].flatMap((page) => pageOf(locks, page).locks)).toEqual(locks);
-  expect(pageOf(locks, 9)).toEqual({ locks: [locks[100]], page: 3, pages: 3 });
-  expect(pageOf([], 2)).toEqual({ locks: [], page: 1, pages: 1 });
+  expect([1, 2, 3].flatMap((page) => pageOf(locks, page).items)).toEqual(locks);
+  expect(pageOf(locks, 9)).toEqual({ items: [locks[100]], page: 3, pages: 3 });
+  expect(pageOf([], 2)).toEqual({ items: [], page: 1, pages: 1 });
 });

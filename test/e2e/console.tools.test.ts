@@ -11,7 +11,7 @@ import { openChromium } from '../../harness/servers/programs/chromium.ts';
 import { type HoldfastServer, startHoldfast, temporaryFolder } from '../../harness/servers/holdfast.ts';
 import { nginxMissing, startNginx } from '../../harness/servers/nginx.ts';
 import { until } from '../../harness/patience.ts';
-import { barriersOn, openConsole, signIn } from './console/browser.ts';
+import { barriersOn, openConsole, pressByKeyboard, signIn } from './console/browser.ts';
 
 /** The size limit of all files together, compressed. */
 const BYTES_MAX = 150_000;
@@ -23,6 +23,7 @@ const keys = { admin: makeKey(), reader: makeKey(), worker: makeKey(), operator:
 
 /** An access token from an identity provider. */
 let token = '';
+let expiredToken = '';
 let folder: Awaited<ReturnType<typeof temporaryFolder>>;
 let server: HoldfastServer;
 let browser: Browser | undefined;
@@ -72,18 +73,20 @@ afterAll(async () => {
   await folder?.remove();
 });
 
-/** Makes the token, and returns the entry of its issuer for the keys file. */
+/** Makes the tokens, and returns the entry of their issuer for the keys file. */
 async function trustedIssuer(jwks: string): Promise<object> {
   const { publicKey, privateKey } = await generateKeyPair('ES256');
   await writeFile(jwks, JSON.stringify({ keys: [{ ...(await exportJWK(publicKey)), kid: 'one' }] }));
   const [issuer, audience] = ['https://id.example', 'holdfast'];
-  token = await new SignJWT({ groups: ['visitors'] })
-    .setProtectedHeader({ alg: 'ES256', kid: 'one' })
-    .setIssuer(issuer)
-    .setAudience(audience)
-    .setSubject('visitor from elsewhere')
-    .setExpirationTime('1h')
-    .sign(privateKey);
+  const sign = (expiry: string): Promise<string> =>
+    new SignJWT({ groups: ['visitors'] })
+      .setProtectedHeader({ alg: 'ES256', kid: 'one' })
+      .setIssuer(issuer)
+      .setAudience(audience)
+      .setSubject('visitor from elsewhere')
+      .setExpirationTime(expiry)
+      .sign(privateKey);
+  [token, expiredToken] = [await sign('1h'), await sign('1h ago')];
   return { issuer, audience, jwks, rules: [{ claims: { groups: 'visitors' }, rights: ['read'] }] };
 }
 
@@ -199,7 +202,7 @@ test('an admin looks around, and releases a lock by force', async ({ skip }) => 
   await page.getByText('by night shift: it hangs').waitFor();
   expect(await page.locator('img').count()).toBe(0);
 
-  await page.getByRole('link', { name: 'Contention' }).click();
+  await pressByKeyboard(page.getByRole('link', { name: 'Contention' }));
   await page.getByRole('gridcell', { selected: true }).waitFor();
   await page.getByRole('group', { name: 'Legend' }).locator('.level-5').waitFor();
   // The minute in which the waiters began to wait.
@@ -229,12 +232,40 @@ test('behind the supplied nginx, an admin releases a lock by force', async ({ sk
 test('a reader with an access token sees the lock and is offered no forced release', async ({ skip }) => {
   if (browser === undefined) return skip('no browser');
   const page = await openPage(`#/lock/${encodeURIComponent(BUSY)}`);
+  await signIn(page, { key: expiredToken });
+  await page.getByText(/This access token was rejected: .*expired/).waitFor();
+  await signIn(page, { key: `${token}…` });
+  await page.getByText('This is not a key or token').waitFor();
   await signIn(page, { key: token });
   await page.getByRole('table', { name: 'Holder' }).waitFor();
   expect(await page.getByRole('button', { name: 'by force' }).count()).toBe(0);
   await page.getByRole('link', { name: 'Access' }).click();
   await page.getByText('visitor from elsewhere').first().waitFor();
   expect(await page.getByRole('table', { name: 'API keys' }).count()).toBe(0);
+  await pressByKeyboard(page.getByRole('button', { name: 'Sign out' }));
+  await page.getByLabel('API key or access token').waitFor();
+});
+
+test('a user whose token expires is signed out, and told why', async ({ skip }) => {
+  if (browser === undefined) return skip('no browser');
+  const page = await openPage(`#/lock/${encodeURIComponent(BUSY)}`);
+  await signIn(page, { key: token });
+  await page.getByRole('table', { name: 'Holder' }).waitFor();
+  const headers = { authorization: `Bearer ${expiredToken}` };
+  await page.route('**/v1/locks/*', (route) => route.continue({ headers }), { times: 1 });
+  await page.getByText(/You have been signed out.*expired/).waitFor();
+  await signIn(page, { key: token });
+  await page.getByRole('heading', { name: BUSY }).waitFor();
+});
+
+test('a reader sees a job, and is offered no reset', async ({ skip }) => {
+  if (browser === undefined) return skip('no browser');
+  const headers = { authorization: `Bearer ${keys.admin.key}`, 'content-type': 'application/json' };
+  await fetch(`${server.url}/v1/jobs/backup/skip`, { method: 'POST', headers, body: '{"key":"monday"}' });
+  const page = await openPage('#/job/backup');
+  await signIn(page, { key: token });
+  await page.getByRole('cell', { name: 'skipped by night shift' }).waitFor();
+  expect(await page.getByRole('main').getByRole('button').count()).toBe(0);
 });
 
 test.for(['**/v1/cluster', '**/v1/activity?*'])(
@@ -249,7 +280,7 @@ test.for(['**/v1/cluster', '**/v1/activity?*'])(
     expect(await page.locator('figure').count()).toBe(0);
     await page.getByRole('link', { name: 'Locks' }).click();
     await page.getByRole('link', { name: EVIL }).first().waitFor();
-    },
+  },
 );
 
 test('the overview lists the gateways', async ({ skip }) => {
@@ -278,7 +309,7 @@ test('the overview names the alert whose condition holds, and keeps its range in
     .waitFor();
   expect(await page.getByText('All is well').count()).toBe(0);
   const lastDay = page.waitForResponse('**/v1/activity/history?rangeMs=86400000');
-  await page.getByRole('link', { name: '24 hours' }).click();
+  await pressByKeyboard(page.getByRole('link', { name: '24 hours' }));
   expect([(await lastDay).status(), new URL(page.url()).hash]).toEqual([200, '#/?range=24h']);
 });
 
@@ -300,7 +331,7 @@ test('the lock list is sorted and paged as its URL says, and admits when it is p
   await until(async () => expect(await first()).toBe('job-20'));
   await page.getByRole('link', { name: 'Previous' }).click();
   await until(async () => expect(await first()).toBe('job-70'));
-  await page.getByRole('link', { name: 'Held for' }).click();
+  await pressByKeyboard(page.getByRole('link', { name: 'Held for' }));
   await page.getByText('Page 1 of 3').waitFor();
   expect(new URL(page.url()).hash).toBe('#/locks?prefix=job-&sort=-held');
   await page.getByLabel('Mode').selectOption('shared');

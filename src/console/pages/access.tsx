@@ -1,23 +1,30 @@
 /** The caller's identity, rights and quotas, a session lookup, and for admins the keys of their namespace. */
 import { useState } from 'preact/hooks';
 import type { Caller, Key, Quota, Session } from '../state/responses.ts';
-import { Name, Owner, Table } from '../parts.tsx';
+import type { Live } from '../state/live.ts';
+import { Loaded, Name, Owner, Table } from '../parts.tsx';
 import { linkTo } from '../route.ts';
 import { request } from '../state/service.ts';
-import { count, duration, moment } from '../format.ts';
+import { count, moment } from '../format.ts';
 
-export function AccessPage({ caller }: { readonly caller: Caller }) {
+export function AccessPage({ live }: { readonly live: Live<Caller> }) {
   return (
     <>
       <h1>Access</h1>
-      {caller.needsKey ? (
-        <You caller={caller} />
-      ) : (
-        <p>This service runs without keys: anyone who can reach it has full access.</p>
-      )}
-      <Limits caller={caller} />
-      <SessionSearch />
-      {caller.keys && <Keys keys={caller.keys} />}
+      <Loaded live={live} what="your access">
+        {(caller) => (
+          <>
+            {caller.needsKey ? (
+              <You caller={caller} />
+            ) : (
+              <p>This service runs without keys: anyone who can reach it has full access.</p>
+            )}
+            <Limits caller={caller} />
+            <SessionSearch />
+            {caller.keys && <Keys keys={caller.keys} />}
+          </>
+        )}
+      </Loaded>
     </>
   );
 }
@@ -77,15 +84,16 @@ function Limits({ caller: { requestsPerSecond, burst = 0, quotas } }: { readonly
   );
 }
 
-/** Session ids are secrets, so sessions can't be listed. */
+/** Session ids are secrets, so sessions can't be listed, and the id is sent in a header. */
 function SessionSearch() {
   const [id, setId] = useState('');
-  const [found, setFound] = useState<Session | string>('');
+  const [found, setFound] = useState<(Session & { readonly endsAt: number }) | string>('');
   const search = async (event: Event): Promise<void> => {
     event.preventDefault();
     setFound('Looking up the session…');
     setFound(
-      await request<Session>(`sessions/${encodeURIComponent(id.trim())}`).catch(
+      await request<Session>('sessions', 'GET', undefined, { 'Holdfast-Session-Id': id.trim() }).then(
+        (session) => ({ ...session, endsAt: Date.now() + session.expiresInMs }),
         (error: Error) => error.message,
       ),
     );
@@ -96,6 +104,7 @@ function SessionSearch() {
         Look up a session by its id
         <input
           id="session"
+          pattern="\s*[!-~]+\s*"
           required
           autocomplete="off"
           spellcheck={false}
@@ -109,9 +118,8 @@ function SessionSearch() {
           found
         ) : (
           <>
-            <Owner owner={found.owner ?? ''} />: the session ends in {duration(found.expiresInMs)} unless it
-            is kept alive.{' '}
-            {found.owner && <a href={linkTo('locks', { owner: found.owner })}>Locks of this owner</a>}
+            <Owner owner={found.owner ?? ''} />: the session ends at {moment(found.endsAt)} unless it is kept
+            alive. {found.owner && <a href={linkTo('locks', { owner: found.owner })}>Locks of this owner</a>}
           </>
         )}
       </p>

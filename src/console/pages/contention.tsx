@@ -4,7 +4,7 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import type { TopHistory } from '../state/responses.ts';
 import { type Group, groupsOf, legendOf, levelOf } from '../state/heat.ts';
 import { useLive } from '../state/live.ts';
-import { Empty, Loaded, LockLink, Table } from '../parts.tsx';
+import { Empty, Loaded, LockLink, Name, Table } from '../parts.tsx';
 import { linkTo } from '../route.ts';
 import { requestShared } from '../state/service.ts';
 import { count, counted } from '../format.ts';
@@ -176,7 +176,7 @@ function HeatRow({ groups, group, max, chosen, timeOf, onCell }: HeatRowProps) {
   return (
     <div role="row">
       <span role="rowheader" title={prefix}>
-        <bdi>{prefix}</bdi>
+        <Name text={prefix} isOneLine />
         {locks.length > 1 && <span class="quiet">… ({count(locks.length)})</span>}
       </span>
       {counts.map((value, minute) => {

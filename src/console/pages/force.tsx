@@ -8,7 +8,7 @@ import { Confirm } from '../confirm.tsx';
 import { count, counted } from '../format.ts';
 import { Name, Owner } from '../parts.tsx';
 import type { Holder } from '../state/responses.ts';
-import { lockPath, readLock, type Rejection, request } from '../state/service.ts';
+import { lockPath, readNamed, type Rejection, request } from '../state/service.ts';
 
 /** Browsers open about this many connections to one server. */
 const OPEN_RELEASES_MAX = 6;
@@ -44,8 +44,8 @@ export function ForceDialog({ name, holders, queueLength, onEnd }: ForceDialogPr
       <p>Only {isOne ? 'this claim' : `these ${count(holders.length)} claims`} will be released:</p>
       <Claims holders={holders} label="Claims to release" />
       <p>
-        {isOne ? 'Its holder' : 'A holder'} learns of this only afterwards, and may still be working on what the
-        lock protects.{' '}
+        {isOne ? 'Its holder' : 'A holder'} learns of this only afterwards, and may still be working on what
+        the lock protects.{' '}
         {queueLength > 0 &&
           `${counted(queueLength, 'client')} waiting: the next one gets the lock at once, unless another claim or a lock delay blocks it.`}
       </p>
@@ -72,7 +72,7 @@ async function releaseAll(
   if (new TextEncoder().encode(reason).length > REASON_BYTES_MAX)
     throw new Error(`The reason is too long: it may have ${REASON_BYTES_MAX} bytes.`);
   // After the release, it would be too late to learn that the path leads to another lock.
-  await readLock(name);
+  await readNamed(lockPath(name), name);
   const open = stillOpen(holders, outcomes).map(({ fencingToken }) => fencingToken);
   let failure: Rejection | undefined;
   const loops = Array.from({ length: OPEN_RELEASES_MAX }, async () => {
@@ -123,7 +123,7 @@ function Claims({ holders, label }: { readonly holders: readonly Holder[]; reado
     <ul class="claims" aria-label={label} tabIndex={0}>
       {holders.map(({ owner, fencingToken }) => (
         <li key={fencingToken}>
-          <Owner owner={owner} /> <span class="quiet token">fencing token {fencingToken}</span>
+          <Owner owner={owner} /> <span class="quiet unbroken">fencing token {fencingToken}</span>
         </li>
       ))}
     </ul>

@@ -1,30 +1,31 @@
 /** The locks that match a search, sorted and in pages. The states of the visible locks stay up to date. */
 import { useMemo } from 'preact/hooks';
-import { count, counted, duration, moment } from '../format.ts';
-import { Empty, Failed, Holders, Loaded, LockLink, type Sorting, Table, TimeLeft } from '../parts.tsx';
-import { linkTo } from '../route.ts';
-import { useLive, useNow } from '../state/live.ts';
+import { count, counted, lasted } from '../format.ts';
+import { Pager } from '../pager.tsx';
 import {
-  arrange,
-  isFiltered,
-  type ListPage,
-  type ListView,
-  pageOf,
-  SECTION_SIZE,
-  sortedBy,
-  type SortKey,
-  writeView,
-} from '../state/lock-list.ts';
+  Dated,
+  Empty,
+  Failed,
+  Holders,
+  Loaded,
+  LockLink,
+  OutOfDate,
+  Since,
+  type Sorting,
+  Table,
+  TimeLeft,
+} from '../parts.tsx';
+import { linkTo } from '../route.ts';
+import { elapsedMs, type Live, useLive, useNow } from '../state/live.ts';
+import { arrange, isFiltered, type ListView, sortedBy, type SortKey, writeView } from '../state/lock-list.ts';
 import type { LockList, LockState } from '../state/responses.ts';
+import { pageOf, readSection } from '../state/sections.ts';
 import { request, requestShared } from '../state/service.ts';
+import { withSessionOwners } from '../state/session-owners.ts';
 
 /** A search can scan every lock. Reading the states of one page is cheap. */
 const SEARCH_EVERY_MS = 30_000;
 const STATES_PACE = { everyMs: 3_000, calmMs: 12_000 } as const;
-/** The service's limit for one listing, and for one batch. */
-const LOCKS_PER_REQUEST = 1_000;
-/** The service scans only some of the locks per request, so a response can have few matches or none. */
-const REQUESTS_MAX = 20;
 
 const COLUMNS: readonly (readonly [title: string, key: SortKey])[] = [
   ['Lock', 'name'],
@@ -48,8 +49,14 @@ export function FoundLocks({ view }: { readonly view: ListView }) {
   );
   return (
     <>
+      {prefix !== '' && !list.value?.locks.some(({ name }) => name === prefix) && (
+        <p>
+          Open the lock <LockLink name={prefix} />. A free lock is not listed, but has a page with its
+          history.
+        </p>
+      )}
       <Loaded live={list} what="the locks">
-        {(value) => <Section view={view} list={value} listedAt={list.at} />}
+        {(value) => <Section view={view} list={value} listing={list} />}
       </Loaded>
       {cursor !== '' && (
         <p>
@@ -63,13 +70,13 @@ export function FoundLocks({ view }: { readonly view: ListView }) {
 interface SectionProps {
   readonly view: ListView;
   readonly list: LockList;
-  readonly listedAt: number;
+  readonly listing: Live<unknown>;
 }
 
-function Section({ view, list, listedAt }: SectionProps) {
+function Section({ view, list, listing }: SectionProps) {
   const all = useMemo(() => arrange(list.locks, view), [list, linkToView(view)]);
   const page = pageOf(all, view.page);
-  const names = page.locks.map(({ name }) => name);
+  const names = page.items.map(({ name }) => name);
   const states = useLive(
     JSON.stringify(names),
     names.length > 0 ? () => readStates(names) : undefined,
@@ -85,39 +92,40 @@ function Section({ view, list, listedAt }: SectionProps) {
   return (
     <>
       {isPartial && <PartialNotice view={view} list={list} />}
-      <Failed live={states} what="the current states of these locks" />
+      {!listing.rejection && <Failed live={states} what="the current states of these locks" />}
       {all.length === 0 ? (
         <Empty>
           {isFiltered(view) || isPartial ? 'No held lock matches' : 'No locks are held'}
           {isPartial && ' in this part of the list'}.
         </Empty>
       ) : (
-        <>
+        <Dated staleSince={states.rejection && (states.at || listing.at)}>
           <Table
             caption={counted(all.length, 'lock')}
             columns={COLUMNS.map(([title]) => title)}
             sorting={sorting}
           >
-            {page.locks.map((lock) => (
-              <LockRow
-                key={lock.name}
-                lock={current.get(lock.name) ?? lock}
-                ageMs={Math.max(0, now - (current.has(lock.name) ? states.at : listedAt))}
-              />
-            ))}
+            {page.items.map((listed) => {
+              const lock = current.get(listed.name);
+              if (lock === undefined) {
+                const staleSince = states.value && !states.rejection ? listing.at : undefined;
+                return <LockRow key={listed.name} lock={listed} ageMs={0} staleSince={staleSince} />;
+              }
+              const holders = withSessionOwners(lock.holders, listed.sessionOwners);
+              return <LockRow key={lock.name} lock={{ ...lock, holders }} ageMs={elapsedMs(states, now)} />;
+            })}
           </Table>
-          <Pager view={view} page={page} />
+          <Pager {...page} linkToPage={(to) => linkToView({ ...view, page: to })} />
           <p class="quiet">
-            Found and sorted at {moment(Date.now() - (performance.now() - listedAt))}. The rows stay up to
-            date, but keep their order until the next search.
+            Found and sorted at <Since at={listing.at} />. The rows keep their order until the next search.
           </p>
-        </>
+        </Dated>
       )}
     </>
   );
 }
 
-function PartialNotice({ view, list: { locks, nextCursor } }: Omit<SectionProps, 'listedAt'>) {
+function PartialNotice({ view, list: { locks, nextCursor } }: Omit<SectionProps, 'listing'>) {
   return (
     <p class="state warn">
       <span>
@@ -132,40 +140,20 @@ function PartialNotice({ view, list: { locks, nextCursor } }: Omit<SectionProps,
   );
 }
 
-function Pager({ view, page: { page, pages } }: { readonly view: ListView; readonly page: ListPage }) {
-  if (pages === 1) return null;
-  const link = (label: string, to: number) =>
-    to === page || to < 1 || to > pages ? (
-      <span class="quiet">{label}</span>
-    ) : (
-      <a href={linkToView({ ...view, page: to })}>{label}</a>
-    );
-  return (
-    <nav class="pager" aria-label="Pages of the list">
-      {link('First', 1)}
-      {link('Previous', page - 1)}
-      <span>
-        Page {page} of {pages}
-      </span>
-      {link('Next', page + 1)}
-      {link('Last', pages)}
-    </nav>
-  );
-}
-
 /** Returns one section of the matching locks. */
 async function find({ prefix, owner, cursor, sort }: ListView, maxAgeS: number): Promise<LockList> {
-  const locks: LockState[] = [];
-  let nextCursor = cursor || undefined;
-  for (let i = 0; i < REQUESTS_MAX && locks.length < SECTION_SIZE; i++) {
-    const limit = String(Math.min(LOCKS_PER_REQUEST, SECTION_SIZE - locks.length));
-    const query = new URLSearchParams({ prefix, owner, limit });
-    if (nextCursor !== undefined) query.set('cursor', nextCursor);
+  const { items, nextCursor } = await readSection(cursor, async (parameters) => {
+    const query = new URLSearchParams({ prefix, owner, sessionOwners: 'true', ...parameters });
     const list = await requestShared<LockList>(`locks?${query}`, maxAgeS);
-    locks.push(...(sort === 'held' ? await withHoldTimes(list.locks) : list.locks));
-    nextCursor = list.nextCursor;
-    if (nextCursor === undefined) break;
-  }
+    return {
+      items: sort === 'held' ? await withHoldTimes(list.locks) : list.locks,
+      nextCursor: list.nextCursor,
+    };
+  });
+  const locks = items.map((lock) => ({
+    ...lock,
+    holders: withSessionOwners(lock.holders, lock.sessionOwners),
+  }));
   return { locks, nextCursor };
 }
 
@@ -173,7 +161,7 @@ async function find({ prefix, owner, cursor, sort }: ListView, maxAgeS: number):
 async function withHoldTimes(locks: readonly LockState[]): Promise<readonly LockState[]> {
   if (locks.length === 0) return locks;
   const states = new Map((await readStates(locks.map(({ name }) => name))).map((lock) => [lock.name, lock]));
-  return locks.map((lock) => states.get(lock.name) ?? lock);
+  return locks.map((lock) => ({ ...lock, ...states.get(lock.name) }));
 }
 
 /** Locks that can't be read at the moment are left out. */
@@ -184,18 +172,33 @@ async function readStates(names: readonly string[]): Promise<readonly LockState[
   return results.filter(({ status }) => status === 200);
 }
 
-function LockRow({ lock, ageMs }: { readonly lock: LockState; readonly ageMs: number }) {
+interface LockRowProps {
+  readonly lock: LockState;
+  readonly ageMs: number;
+  /** Set if this lock can't be read at the moment, although others can. */
+  readonly staleSince?: number | undefined;
+}
+
+function LockRow({ lock, ageMs, staleSince }: LockRowProps) {
   const [oldest] = lock.holders;
   return (
     <tr>
       <th scope="row">
         <LockLink name={lock.name} />
         {lock.held && lock.mode !== 'exclusive' && <span class="quiet"> {lock.mode}</span>}
+        {staleSince !== undefined && (
+          <>
+            {' '}
+            <OutOfDate at={staleSince} />
+          </>
+        )}
       </th>
       <td>
         <Holders holders={lock.holders} />
       </td>
-      <td class="number">{lock.heldMs !== undefined && lock.held && duration(lock.heldMs + ageMs)}</td>
+      <td class="number">
+        {lock.heldMs !== undefined && lock.held && lasted(lock.heldMs + ageMs, lock.heldAtLeast)}
+      </td>
       <td class="number">{oldest && <TimeLeft expiresInMs={oldest.expiresInMs} ageMs={ageMs} />}</td>
       <td class={lock.queueLength > 0 ? 'number warn' : 'number'}>{count(lock.queueLength)}</td>
     </tr>

@@ -1,16 +1,17 @@
 /** One lock: who holds it, who waits for it, and what happened to it. */
 import type { ComponentChildren } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
+import { useState } from 'preact/hooks';
 import { Result } from '../confirm.tsx';
-import type { Holder, LockEvent, LockState } from '../state/responses.ts';
+import type { Holder, LockState } from '../state/responses.ts';
 import { ForceDialog } from './force.tsx';
-import { useLive, useNow } from '../state/live.ts';
-import { Empty, Loaded, Name, Owner, Table, TimeLeft } from '../parts.tsx';
-import { lockPath, readLock } from '../state/service.ts';
-import { count, counted, duration, moment } from '../format.ts';
+import { History } from './history.tsx';
+import { elapsedMs, useLive, useNow } from '../state/live.ts';
+import { Failed, Loaded, Name, Owner, Table, TimeLeft } from '../parts.tsx';
+import { lockPath, readNamed } from '../state/service.ts';
+import { useSessionOwners } from '../state/session-owners.ts';
+import { count, counted, duration, lasted } from '../format.ts';
 
 const STATE_EVERY_MS = 1_000;
-const HISTORY_EVERY_MS = 60_000;
 
 interface LockPageProps {
   readonly name: string;
@@ -19,11 +20,12 @@ interface LockPageProps {
 
 export function LockPage({ name, mayForce }: LockPageProps) {
   const path = lockPath(name);
-  const state = useLive(path, () => readLock<LockState>(name, '?waiters=true'), STATE_EVERY_MS);
-  const age = Math.max(0, useNow() - state.at);
+  const state = useLive(path, () => readNamed<LockState>(`${path}?waiters=true`, name), STATE_EVERY_MS);
+  const age = elapsedMs(state, useNow());
   const [forced, setForced] = useState<readonly Holder[]>();
   const [report, setReport] = useState<ComponentChildren>();
   const lock = state.value;
+  const { holders, listing } = useSessionOwners(name, lock?.holders ?? []);
   return (
     <>
       <h1>
@@ -35,16 +37,18 @@ export function LockPage({ name, mayForce }: LockPageProps) {
           <>
             <Summary lock={value} ageMs={age} />
             {value.held && (
-              <HolderTable lock={value} ageMs={age} onForce={mayForce ? setForced : undefined} />
+              <HolderTable holders={holders} ageMs={age} onForce={mayForce ? setForced : undefined} />
+            )}
+            {!state.rejection && !listing.value && (
+              <Failed live={listing} what="the owners of the holders' sessions" />
             )}
             {value.queueLength > 0 && <Queue lock={value} ageMs={age} />}
           </>
         )}
       </Loaded>
-      {/* Reload the history whenever the holders change. */}
       <History
         name={name}
-        version={lock?.holders.map(({ fencingToken, mode }) => `${fencingToken} ${mode}`).join() ?? ''}
+        version={`${lock?.queueLength} ${holders.map(({ fencingToken, mode }) => `${fencingToken} ${mode}`).join()}`}
       />
       {forced && (
         <ForceDialog
@@ -62,11 +66,11 @@ export function LockPage({ name, mayForce }: LockPageProps) {
 }
 
 function Summary({ lock, ageMs }: { readonly lock: LockState; readonly ageMs: number }) {
-  const { held, heldMs, mode, limit, holders, queueLength, delayEndsInMs } = lock;
+  const { held, heldMs, heldAtLeast, mode, limit, holders, queueLength, delayEndsInMs } = lock;
   const taken = holders.reduce((sum, { permits = 1 }) => sum + permits, 0);
   const ofLimit = limit === undefined ? '' : ` of ${count(limit)}`;
   const permits = taken === holders.length ? ofLimit : ` with ${count(taken)}${ofLimit} permits`;
-  const since = heldMs === undefined ? '' : ` for ${duration(heldMs + ageMs)}`;
+  const since = heldMs === undefined ? '' : ` for ${lasted(heldMs + ageMs, heldAtLeast)}`;
   const who = held
     ? `Held${since}, ${mode}${holders.length > 1 || limit ? `, by ${count(holders.length)}${permits}` : ''}`
     : 'Nobody holds it';
@@ -90,7 +94,7 @@ function Permits({ permits }: { readonly permits: number | undefined }) {
 }
 
 interface HolderTableProps {
-  readonly lock: LockState;
+  readonly holders: readonly Holder[];
   readonly ageMs: number;
   /** undefined if the caller may not release claims by force. */
   readonly onForce: ((holders: readonly Holder[]) => void) | undefined;
@@ -98,7 +102,7 @@ interface HolderTableProps {
 
 const HOLDERS_SHOWN_MAX = 100;
 
-function HolderTable({ lock: { holders }, ageMs, onForce }: HolderTableProps) {
+function HolderTable({ holders, ageMs, onForce }: HolderTableProps) {
   const columns = ['Owner', '#Time left', '#Fencing token', 'Metadata'];
   return (
     <>
@@ -165,60 +169,14 @@ function Queue({ lock, ageMs }: { readonly lock: LockState; readonly ageMs: numb
               <Permits permits={waiter.permits} />
             </td>
             <td class="number">
-              {waiter.waitedMs === undefined ? 'reconnecting' : duration(waiter.waitedMs + ageMs)}
+              {waiter.waitedMs === undefined
+                ? 'reconnecting'
+                : lasted(waiter.waitedMs + ageMs, waiter.waitedAtLeast)}
             </td>
           </tr>
         ))}
       </Table>
       {more > 0 && <p class="quiet">and {counted(more, 'other')} behind them.</p>}
     </>
-  );
-}
-
-function History({ name, version }: { readonly name: string; readonly version: string }) {
-  const history = useLive(
-    lockPath(name),
-    () => readLock<{ events: readonly LockEvent[]; nextCursor?: string }>(name, '/history?limit=50'),
-    HISTORY_EVERY_MS,
-  );
-  const hasNoLog = history.rejection?.status === 404;
-  useEffect(() => {
-    if (!hasNoLog) history.reload();
-  }, [version]);
-  if (hasNoLog)
-    return <Empty>There is no history: this process keeps no audit log (start it with --audit).</Empty>;
-  return (
-    <Loaded live={history} what="the history">
-      {({ events, nextCursor }) =>
-        events.length === 0 && nextCursor !== undefined ? (
-          <Empty>
-            The log has no recent events for this lock. To search all of it, run holdfast audit history.
-          </Empty>
-        ) : (
-          <Events events={events} />
-        )
-      }
-    </Loaded>
-  );
-}
-
-function Events({ events }: { readonly events: readonly LockEvent[] }) {
-  if (events.length === 0) return <Empty>The audit log has no events for this lock.</Empty>;
-  return (
-    <Table
-      caption="History, newest first"
-      columns={['Time', 'Event', 'Owner', '#Held for', '#Fencing token', 'Reason']}
-    >
-      {events.map((event) => (
-        <tr key={event.id}>
-          <td>{moment(event.time)}</td>
-          <td>{event.event.replace('_', ' ')}</td>
-          <td>{(event.owner ?? event.principal) && <Name text={event.owner ?? event.principal ?? ''} />}</td>
-          <td class="number">{event.heldMs === undefined ? '' : duration(event.heldMs)}</td>
-          <td class="number">{event.fencingToken}</td>
-          <td>{[event.by && `by ${event.by}`, event.why].filter(Boolean).join(': ')}</td>
-        </tr>
-      ))}
-    </Table>
   );
 }

@@ -1,11 +1,13 @@
 /** The search for locks, the busiest locks, and the list of matches. */
-import { useEffect, useRef, useState } from 'preact/hooks';
+import { useEffect, useState } from 'preact/hooks';
 import type { BusyLock, Top } from '../state/responses.ts';
-import { useLive, useNow } from '../state/live.ts';
+import { elapsedMs, useLive, useNow } from '../state/live.ts';
 import { isFiltered, type ListView, MODES, readView } from '../state/lock-list.ts';
-import { Empty, Holders, Loaded, LockLink, Table } from '../parts.tsx';
+import { Empty, Holders, Loaded, LockLink, Since, Table } from '../parts.tsx';
 import { requestShared } from '../state/service.ts';
-import { count, counted, duration } from '../format.ts';
+import { useSessionOwners } from '../state/session-owners.ts';
+import { useTyping } from '../state/typing.ts';
+import { count, counted, lasted } from '../format.ts';
 import { FoundLocks, linkToView } from './lock-list.tsx';
 
 /** The ranking of the longest held locks scans every lock. */
@@ -14,7 +16,6 @@ const RANKINGS = {
   held: { caption: 'Longest held', column: '#Held for', everyMs: 60_000 },
 } as const;
 const RANKED_MAX = 10;
-const TYPING_MS = 250;
 
 export function LocksPage({ query }: { readonly query: URLSearchParams }) {
   const view = readView(query);
@@ -41,7 +42,10 @@ interface SearchProps {
 }
 
 function Search({ view, takesFocus, onAgain }: SearchProps) {
-  const typing = useTyping(view);
+  const { prefix, owner } = view;
+  const typing = useTyping({ prefix, owner }, (text) =>
+    linkToView({ ...view, ...text, page: 1, cursor: '' }),
+  );
   useEffect(() => {
     // The timer runs after the new page has taken the focus.
     if (takesFocus) setTimeout(() => document.getElementById('prefix')?.focus());
@@ -92,31 +96,6 @@ function Search({ view, takesFocus, onAgain }: SearchProps) {
   );
 }
 
-type SearchText = Pick<ListView, 'prefix' | 'owner'>;
-
-/** The text in the search fields. It reaches the URL after a pause, and follows other changes of the URL. */
-function useTyping(view: ListView): { text: SearchText; setText: (text: SearchText) => void } {
-  const { prefix, owner } = view;
-  const [text, setText] = useState<SearchText>({ prefix, owner });
-  const sent = useRef(text);
-  const differs = (other: SearchText): boolean => other.prefix !== prefix || other.owner !== owner;
-  useEffect(() => {
-    if (!differs(sent.current)) return;
-    sent.current = { prefix, owner };
-    setText(sent.current);
-  }, [prefix, owner]);
-  useEffect(() => {
-    const timer = setTimeout(() => {
-      if (!differs(text)) return;
-      sent.current = text;
-      // `replace` keeps typing out of the browser's history.
-      location.replace(linkToView({ ...view, ...text, page: 1, cursor: '' }));
-    }, TYPING_MS);
-    return () => clearTimeout(timer);
-  }, [text, linkToView(view)]);
-  return { text, setText };
-}
-
 function Ranking({ by }: { readonly by: keyof typeof RANKINGS }) {
   const { caption, column, everyMs } = RANKINGS[by];
   const top = useLive(
@@ -125,9 +104,9 @@ function Ranking({ by }: { readonly by: keyof typeof RANKINGS }) {
     everyMs,
     'costly',
   );
-  const ageMs = Math.max(0, useNow() - top.at);
-  const show = ({ waited, heldMs }: BusyLock): string =>
-    by === 'contention' ? count(waited) : duration(heldMs + ageMs);
+  const ageMs = elapsedMs(top, useNow());
+  const show = ({ waited, heldMs, heldAtLeast }: BusyLock): string =>
+    by === 'contention' ? count(waited) : lasted(heldMs + ageMs, heldAtLeast);
   return (
     <div>
       <Loaded live={top} what={by === 'contention' ? 'the most contended locks' : 'the longest held locks'}>
@@ -145,11 +124,16 @@ function Ranking({ by }: { readonly by: keyof typeof RANKINGS }) {
                     <td class="number">{show(lock)}</td>
                     <td class="number">{count(lock.queueLength)}</td>
                     <td>
-                      <Holders holders={lock.holders} />
+                      <RankedHolders lock={lock} />
                     </td>
                   </tr>
                 ))}
               </Table>
+            )}
+            {!top.rejection && (
+              <p class="quiet">
+                As of <Since at={top.at} />.
+              </p>
             )}
             {missing.length > 0 && (
               <p class="warn">
@@ -161,4 +145,8 @@ function Ranking({ by }: { readonly by: keyof typeof RANKINGS }) {
       </Loaded>
     </div>
   );
+}
+
+function RankedHolders({ lock }: { readonly lock: BusyLock }) {
+  return <Holders holders={useSessionOwners(lock.name, lock.holders).holders} />;
 }

@@ -36,7 +36,7 @@ export function OverviewPage({ query }: { readonly query: URLSearchParams }) {
       <Loaded live={cluster} what="the shards and processes">
         {(value) => (
           <>
-            <ShardTable cluster={value} activity={activity.value} />
+            <ShardTable cluster={value} activity={activity} />
             <Processes cluster={value} />
             <Gateways cluster={value} />
           </>

@@ -1,9 +1,9 @@
 /** The shards: their state and size, the owners of their slots, and the progress of a running move. */
 import { bytes, count, counted, duration, moment, percent } from '../format.ts';
-import { Empty, Failed, Loaded, Name, State, Table } from '../parts.tsx';
+import { Dated, Empty, Failed, Loaded, Name, State, Table } from '../parts.tsx';
 import { sizeOf, THRESHOLDS } from '../state/alerts.ts';
 import { useActivity, useCluster } from '../state/cluster.ts';
-import { useLive } from '../state/live.ts';
+import { type Live, useLive } from '../state/live.ts';
 import { sum } from '../state/rates.ts';
 import type { Cluster, ClusterActivity, Shard, ShardsStatus, StoreSize } from '../state/responses.ts';
 import { requestShared } from '../state/service.ts';
@@ -29,8 +29,8 @@ export function ShardsPage() {
       <Loaded live={cluster} what="the shards">
         {(value) => (
           <>
-            <Failed live={activity} what="the sizes of the shards" />
-            <ShardTable cluster={value} activity={activity.value} />
+            {!cluster.rejection && <Failed live={activity} what="the sizes of the shards" />}
+            <ShardTable cluster={value} activity={activity} />
             <p class="quiet">
               etcd shards reject acquires once {percent(REJECTING_SHARE)} of their quota is in use, and all
               writes once their file reaches the quota.
@@ -73,44 +73,45 @@ function Move({ status }: { readonly status: ShardsStatus }) {
 
 interface ShardTableProps {
   readonly cluster: Cluster;
-  /** Undefined until it has loaded. */
-  readonly activity: ClusterActivity | undefined;
+  readonly activity: Live<ClusterActivity>;
 }
 
 const COLUMNS = ['Shard', 'State', '#Slots', '#Weight', '#Held', '#Waiting', 'Size'];
 
 export function ShardTable({ cluster, activity }: ShardTableProps) {
-  const { processes = [] } = activity ?? {};
-  const isCounted = activity?.missing.length === 0;
+  const { processes = [] } = activity.value ?? {};
+  const isCounted = activity.value?.missing.length === 0;
   const total = ({ name }: Shard, of: 'held' | 'waiters'): string => {
     const reports = processes.flatMap(({ shards }) => shards.filter((one) => one.name === name));
     return isCounted ? count(sum(reports.map((report) => report[of]))) : '–';
   };
   return (
-    <Table caption="Shards" columns={COLUMNS}>
-      {cluster.shards.map((shard) => (
-        <tr key={shard.name}>
-          <th scope="row">
-            {shard.name} <span class="quiet">{shard.engine}</span>
-          </th>
-          <td>
-            <State state={shard.state} />
-            {shard.detail && (
-              <div class="quiet">
-                <Name text={shard.detail} />
-              </div>
-            )}
-          </td>
-          <td class="number">{count(shard.slots)}</td>
-          <td class="number">{shard.weight}</td>
-          <td class="number">{total(shard, 'held')}</td>
-          <td class="number">{total(shard, 'waiters')}</td>
-          <td>
-            <Size shard={shard} size={sizeOf(processes, shard.name)} />
-          </td>
-        </tr>
-      ))}
-    </Table>
+    <Dated staleSince={activity.value && activity.rejection && activity.at}>
+      <Table caption="Shards" columns={COLUMNS}>
+        {cluster.shards.map((shard) => (
+          <tr key={shard.name}>
+            <th scope="row">
+              {shard.name} <span class="quiet">{shard.engine}</span>
+            </th>
+            <td>
+              <State state={shard.state} />
+              {shard.detail && (
+                <div class="quiet">
+                  <Name text={shard.detail} />
+                </div>
+              )}
+            </td>
+            <td class="number">{count(shard.slots)}</td>
+            <td class="number">{shard.weight}</td>
+            <td class="number">{total(shard, 'held')}</td>
+            <td class="number">{total(shard, 'waiters')}</td>
+            <td>
+              <Size shard={shard} size={sizeOf(processes, shard.name)} />
+            </td>
+          </tr>
+        ))}
+      </Table>
+    </Dated>
   );
 }
 

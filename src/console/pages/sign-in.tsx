@@ -1,20 +1,32 @@
 /** Asks for the API key or access token, which stays in the memory of this page. */
 import { useState } from 'preact/hooks';
-import { request, Rejection, useKey } from '../state/service.ts';
+import { request, type Rejection, useKey } from '../state/service.ts';
 
-export function SignIn({ onDone }: { readonly onDone: () => void }) {
+/** Keys and tokens are visible ASCII. A browser refuses to send most other characters in a header. */
+const CREDENTIAL = /^[!-~]+$/;
+
+interface SignInProps {
+  /** Why the user has been signed out, or ''. */
+  readonly notice: string;
+  readonly onDone: () => void;
+}
+
+export function SignIn({ notice, onDone }: SignInProps) {
   const [typed, setTyped] = useState('');
-  const [rejected, setRejected] = useState('');
+  const [rejected, setRejected] = useState(notice);
   const signIn = async (event: Event): Promise<void> => {
     event.preventDefault();
+    if (!CREDENTIAL.test(typed.trim()))
+      return setRejected(
+        'This is not a key or token: it contains spaces or other characters that they never have.',
+      );
     useKey(typed.trim());
     try {
       await request('caller');
       onDone();
     } catch (error) {
       useKey('');
-      const isWrong = error instanceof Rejection && error.status === 401;
-      setRejected(isWrong ? 'The service does not accept this key.' : (error as Error).message);
+      setRejected((error as Rejection).message);
     }
   };
   return (
@@ -34,7 +46,8 @@ export function SignIn({ onDone }: { readonly onDone: () => void }) {
         />
         <button type="submit">Sign in</button>
         <p id="key-note" class="quiet">
-          The key is kept only in this page's memory, and is discarded when you close or reload the page.
+          This page sends it with each request{!isSecureContext && <b class="warn"> without encryption</b>},
+          and keeps it in memory until you sign out, reload or close the page.
         </p>
         <p role="alert" class="bad">
           {rejected}

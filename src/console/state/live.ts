@@ -1,5 +1,6 @@
 /** Keeps a page's data up to date while the page is visible. */
-import { useEffect, useState } from 'preact/hooks';
+import { createContext } from 'preact';
+import { useContext, useEffect, useState } from 'preact/hooks';
 import { Rejection } from './service.ts';
 
 export interface Live<T> {
@@ -7,7 +8,7 @@ export interface Live<T> {
   readonly value: T | undefined;
   /** When the response arrived, as `performance.now()`. */
   readonly at: number;
-  /** Why the last request failed. */
+  /** Why the value is missing or out of date: the last request failed or is overdue, or the service is unreachable. */
   readonly rejection: Rejection | undefined;
   /** Sends the request again now. */
   readonly reload: () => void;
@@ -22,6 +23,13 @@ const REST_PER_MS = { cheap: 20, costly: 2_000 } as const;
 const REST_MS_MAX = { cheap: 5_000, costly: 300_000 } as const;
 /** The rights of a caller seldom change. */
 const FORBIDDEN_REST_MS = 60_000;
+
+/** Data is out of date once its update has taken this long, although the response may still come. */
+const OVERDUE_MS = 4_000;
+const OVERDUE = new Rejection(0, 'no_response', 'The service has not responded yet.');
+
+/** Set while the service is unreachable. Some queries run only every few minutes, and would notice that too late. */
+export const Outage = createContext<Rejection | undefined>(undefined);
 
 /** The polling interval in ms. While responses don't change, it grows from `everyMs` up to `calmMs`. */
 export interface Pace {
@@ -46,6 +54,7 @@ export function useLive<T>(
   const { everyMs, calmMs } = typeof pace === 'number' ? { everyMs: pace, calmMs: pace } : pace;
   const [live, setLive] = useState<Omit<Live<T>, 'reload'> & { readonly id: string }>({ ...NOTHING, id });
   const [reloads, setReloads] = useState(0);
+  const outage = useContext(Outage);
   useEffect(() => {
     if (query === undefined) return undefined;
     let isOver = false;
@@ -54,9 +63,11 @@ export function useLive<T>(
     let paceMs = everyMs;
     const next = async (): Promise<void> => {
       const from = performance.now();
+      timer = window.setTimeout(() => setLive(markOverdue), OVERDUE_MS);
       const response = await settle(() => query(last === undefined ? 1 : everyMs / 1_000));
       const at = performance.now();
       if (isOver) return;
+      clearTimeout(timer);
       setLive((before) => ({
         ...(before.id === id ? before : NOTHING),
         ...response,
@@ -80,13 +91,18 @@ export function useLive<T>(
       clearTimeout(timer);
       document.removeEventListener('visibilitychange', whenVisible);
     };
-  }, [id, everyMs, query === undefined, reloads]);
+  }, [id, everyMs, query === undefined, reloads, outage === undefined]);
   const reload = (): void => {
     // Without data, go back to the loading state, so that the click has a visible effect.
     setLive((before) => (before.value === undefined ? { ...NOTHING, id } : before));
     setReloads(reloads + 1);
   };
-  return { ...(live.id === id ? live : NOTHING), reload };
+  const { value, at, rejection = outage } = live.id === id ? live : NOTHING;
+  return { value, at, rejection, reload };
+}
+
+function markOverdue<T extends Omit<Live<unknown>, 'reload'>>(live: T): T {
+  return live.value === undefined ? live : { ...live, rejection: live.rejection ?? OVERDUE };
 }
 
 const NOTHING = { value: undefined, at: 0, rejection: undefined } as const;
@@ -105,12 +121,23 @@ async function settle<T>(query: () => Promise<T>): Promise<Partial<Live<T>>> {
   }
 }
 
-/** Returns `performance.now()`, updated every second, for countdowns. */
+/** Returns `performance.now()`, and renders the component every second. */
 export function useNow(): number {
-  const [now, setNow] = useState(() => performance.now());
+  const [, setTicks] = useState(0);
   useEffect(() => {
-    const timer = setInterval(() => setNow(performance.now()), 1_000);
+    const timer = setInterval(() => setTicks((ticks) => ticks + 1), 1_000);
     return () => clearInterval(timer);
   }, []);
-  return now;
+  return performance.now();
+}
+
+/** How far to advance the times in a response. Those that are out of date stay as the service reported them. */
+export function elapsedMs({ at, rejection }: Pick<Live<unknown>, 'at' | 'rejection'>, now: number): number {
+  return rejection === undefined ? now - at : 0;
+}
+
+/** Returns `Date.now()` every second, or the time of the response while that is out of date. */
+export function useWallTime({ at, rejection }: Live<unknown>, isPaused = false): number {
+  const ageMs = useNow() - at;
+  return Date.now() - (rejection || isPaused ? ageMs : 0);
 }

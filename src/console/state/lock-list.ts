@@ -1,12 +1,7 @@
-/**
- * The lock list's view, which is stored in the URL, and the sorting and paging of locks. The service lists
- * locks in the order of their slots, so the page fetches a section of the matches and sorts that.
- */
+/** The lock list's view, which is stored in the URL, and the sorting of locks. */
 import type { LockState } from './responses.ts';
+import { readPageNumber } from './sections.ts';
 
-export const PAGE_SIZE = 50;
-/** How many matches are fetched, and sorted together. */
-export const SECTION_SIZE = 5_000;
 export const MODES = ['exclusive', 'shared', 'semaphore'] as const;
 
 const collator = new Intl.Collator('en', { numeric: true });
@@ -48,7 +43,7 @@ export function readView(query: URLSearchParams): ListView {
     hasWaiters: text('waiters') === 'true',
     sort: isSortKey ? (sort as SortKey) : 'name',
     isDescending: isSortKey && text('sort').startsWith('-'),
-    page: /^[1-9]\d{0,5}$/.test(text('page')) ? Number(text('page')) : 1,
+    page: readPageNumber(query),
     cursor: text('cursor'),
   };
 }
@@ -93,17 +88,4 @@ export function arrange(locks: readonly LockState[], view: ListView): LockState[
     .filter(({ mode }) => view.mode === '' || mode === view.mode)
     .filter(({ queueLength }) => !view.hasWaiters || queueLength > 0)
     .sort((a, b) => compare(a, b) || collator.compare(a.name, b.name));
-}
-
-export interface ListPage {
-  readonly locks: readonly LockState[];
-  readonly page: number;
-  readonly pages: number;
-}
-
-/** Returns the last page if the list has become too short for `wanted`. */
-export function pageOf(locks: readonly LockState[], wanted: number): ListPage {
-  const pages = Math.max(1, Math.ceil(locks.length / PAGE_SIZE));
-  const page = Math.min(wanted, pages);
-  return { locks: locks.slice((page - 1) * PAGE_SIZE, page * PAGE_SIZE), page, pages };
 }

@@ -1,7 +1,7 @@
 /** The parts of the service's responses that the console shows (docs/reference/api.md). */
 import type { Session, StateHolder as Holder, Waiter } from '../../protocol/claim-fields.ts';
 
-export type { Holder, Session, Waiter };
+export type { Holder, Session };
 
 export interface LockState {
   readonly name: string;
@@ -12,8 +12,12 @@ export interface LockState {
   readonly queueLength: number;
   /** How long the oldest claim has been held. */
   readonly heldMs?: number;
+  /** The time of the grant is unknown, so `heldMs` is a lower bound. */
+  readonly heldAtLeast?: boolean;
   /** The first waiters in the queue. */
-  readonly waiters?: readonly Waiter[];
+  readonly waiters?: readonly (Waiter & { readonly waitedAtLeast?: boolean })[];
+  /** Only in listings. By fencing token: the owner of a holder's session. */
+  readonly sessionOwners?: Readonly<Record<number, string>>;
   readonly delayEndsInMs?: number;
 }
 
@@ -30,8 +34,24 @@ export interface LockEvent {
   readonly principal?: string;
   readonly fencingToken?: number;
   readonly heldMs?: number;
+  readonly firing?: string;
   readonly by?: string;
   readonly why?: string;
+}
+
+export interface Firing {
+  readonly key: string;
+  readonly outcome: 'running' | 'succeeded' | 'failed' | 'lost';
+  /** The owner and the times are those of the latest attempt, or of the skip if there was no attempt. */
+  readonly owner: string;
+  readonly startedAt: string;
+  readonly endedAt: string | null;
+  readonly attempts: number;
+}
+
+export interface Job {
+  readonly name: string;
+  readonly last: Firing;
 }
 
 export interface StoreSize {
@@ -204,6 +224,7 @@ export interface BusyLock {
   readonly waited: number;
   readonly taken: number;
   readonly heldMs: number;
+  readonly heldAtLeast?: boolean;
   readonly queueLength: number;
   readonly holders: readonly Holder[];
 }

@@ -6,8 +6,17 @@
 /** The page is at /console, possibly under a proxy's path prefix. */
 const API = new URL('v1/', location.href);
 const TIMEOUT_MS = 15_000;
+const NO_RESPONSE = 'The service does not respond.';
+/** The service's own message tells programs which header to send, and doesn't say what is wrong with a key. */
+const WRONG_KEY = 'The service does not accept this key: it is wrong, has expired or was removed.';
 
 let key = '';
+/** Called when the service rejects the current key. */
+let onKeyRejected = (_why: string): void => {};
+
+export function whenKeyRejected(listener: (why: string) => void): void {
+  onKeyRejected = listener;
+}
 
 /** Pass '' to send no key. */
 export function useKey(next: string): void {
@@ -43,6 +52,7 @@ export async function request<T>(
   body?: object,
   headers: Readonly<Record<string, string>> = {},
 ): Promise<T> {
+  const sentKey = key;
   let response: Response;
   let text: string;
   try {
@@ -59,7 +69,7 @@ export async function request<T>(
     });
     text = await response.text();
   } catch {
-    throw new Rejection(0, 'no_response', 'The service does not respond.');
+    throw new Rejection(0, 'no_response', NO_RESPONSE);
   }
   let reply: unknown;
   try {
@@ -76,7 +86,23 @@ export async function request<T>(
     string,
     string
   >;
-  throw new Rejection(response.status, code, detail);
+  if (response.status !== 401) throw new Rejection(response.status, code, detail);
+  const why = response.headers.get('WWW-Authenticate')?.includes('invalid_token') ? detail : WRONG_KEY;
+  if (sentKey === key && key !== '') onKeyRejected(why);
+  throw new Rejection(401, code, why);
+}
+
+/**
+ * Checks that the service can be reached. A proxy reports a failure with a status from 500, and may well reject
+ * this path for other reasons.
+ *
+ * @throws Rejection
+ */
+export async function ping(): Promise<true> {
+  const options = { credentials: 'omit', signal: AbortSignal.timeout(TIMEOUT_MS) } as const;
+  const response = await fetch(new URL('../healthz', API), options).catch(() => undefined);
+  if (response !== undefined && response.status < 500) return true;
+  throw new Rejection(0, 'no_response', NO_RESPONSE);
 }
 
 /** A lock's path after `/v1/`. */
@@ -84,9 +110,9 @@ export function lockPath(name: string): string {
   return `locks/${encodeURIComponent(name)}`;
 }
 
-/** Reads a lock's path, followed by `rest`. @throws Rejection: also if the response is about another lock */
-export async function readLock<T>(name: string, rest = ''): Promise<T> {
-  const state = await request<T & { name?: string }>(lockPath(name) + rest);
+/** Reads the path of a lock or job. @throws Rejection: also if the response is about another name */
+export async function readNamed<T>(path: string, name: string): Promise<T> {
+  const state = await request<T & { name?: string }>(path);
   if (state.name === name) return state;
-  throw new Rejection(400, 'bad_request', 'A proxy in front of the service changes the path of this lock.');
+  throw new Rejection(400, 'bad_request', 'A proxy in front of the service changes the path of this name.');
 }

@@ -69,6 +69,7 @@ export async function barriersOn(page: Page): Promise<string[]> {
     for (const { id, nodes } of violations) found.push(`${colorScheme} ${id}: ${nodes[0].html}`);
   }
   const size = page.viewportSize()!;
+  await page.emulateMedia({ colorScheme: 'light' });
   await page.setViewportSize(PHONE);
   // The charts adapt to the new width within two frames.
   await page.evaluate('new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)))');

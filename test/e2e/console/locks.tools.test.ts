@@ -1,54 +1,33 @@
 /** Tests that the console shows the truth about locks, and releases only the claims that it has shown. */
-import { join } from 'node:path';
-import type { Browser, Page } from 'playwright-core';
-import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
+import { randomUUID } from 'node:crypto';
+import { expect, onTestFinished, test } from 'vitest';
 import { until } from '../../../harness/patience.ts';
-import { type HoldfastServer, startHoldfast, temporaryFolder } from '../../../harness/servers/holdfast.ts';
-import { openChromium } from '../../../harness/servers/programs/chromium.ts';
-import { type Claim, HttpClient } from '../http.ts';
-import { barriersOn, openConsole, pressByKeyboard } from './browser.ts';
+import type { Claim } from '../http.ts';
+import { barriersOn, pressByKeyboard } from './browser.ts';
+import { useScene } from './scene.ts';
 
 const LONG = { ttlMs: 600_000 };
 const SEMAPHORE = { ...LONG, mode: 'semaphore', limit: 2 };
 
-let folder: Awaited<ReturnType<typeof temporaryFolder>>;
-let server: HoldfastServer;
-let http: HttpClient;
-let browser: Browser | undefined;
-
-beforeAll(async () => {
-  folder = await temporaryFolder();
-  server = await startHoldfast({ folder: folder.path, args: ['--audit', join(folder.path, 'audit')] });
-  http = new HttpClient(server.url);
-  browser = await openChromium();
-});
-
-beforeEach(({ skip }) => skip(browser === undefined, 'no browser'));
-
-afterAll(async () => {
-  await browser?.close();
-  await server?.kill();
-  await folder?.remove();
-});
-
-const open = (hash: string): Promise<Page> => openConsole(browser!, server.url, hash);
+const scene = useScene();
+const { open } = scene;
 
 async function acquire(name: string, body: object): Promise<Claim> {
-  const response = await http.acquire(name, body);
+  const response = await scene.http.acquire(name, body);
   expect(response.status, JSON.stringify(response.body)).toBe(201);
   return response.body;
 }
 
 /** Resolves once the client is in the queue. It stays there until the server ends. */
 async function enqueue(name: string, body: object): Promise<void> {
-  const { queueLength } = (await http.get(name)).body;
+  const { queueLength } = (await scene.http.get(name)).body;
   const request = { body: { ...body, waitMs: 300_000 }, timeoutMs: 300_000 };
-  http.call('POST', `/v1/locks/${name}`, request).catch(() => {});
-  await until(async () => (await http.get(name)).body.queueLength > queueLength);
+  scene.http.call('POST', `/v1/locks/${name}`, request).catch(() => {});
+  await until(async () => (await scene.http.get(name)).body.queueLength > queueLength);
 }
 
 async function ownersOf(name: string): Promise<string[]> {
-  return (await http.get(name)).body.holders.map(({ owner }: { owner: string }) => owner);
+  return (await scene.http.get(name)).body.holders.map(({ owner }: { owner: string }) => owner);
 }
 
 test('a forced release spares a holder that the dialog has not shown, and names the claim that had ended', async () => {
@@ -57,7 +36,7 @@ test('a forced release spares a holder that the dialog has not shown, and names 
   const page = await open('#/lock/pool');
   await pressByKeyboard(page.getByRole('button', { name: 'Release all 2' }));
   await page.getByRole('dialog').getByText(`fencing token ${first.fencingToken}`).waitFor();
-  await http.release('pool', first.lockToken);
+  await scene.http.release('pool', first.lockToken);
   await acquire('pool', { ...SEMAPHORE, owner: 'newcomer' });
   await page.getByRole('table', { name: 'Holders' }).getByText('newcomer').waitFor();
   expect(await barriersOn(page)).toEqual([]);
@@ -79,7 +58,9 @@ test('a double click releases the holders once, and not the waiters who follow t
   page.on('request', (request) => void (request.method() === 'DELETE' && releases.push(request.url())));
   await page.getByRole('button', { name: 'Release all 2' }).click();
   await page.getByLabel('Reason').fill('they hang');
-  await page.evaluate(`{ const button = document.querySelector('.danger'); button.click(); button.click(); }`);
+  await page.evaluate(
+    `{ const button = document.querySelector('.danger'); button.click(); button.click(); }`,
+  );
   await page.getByText('2 claims released by force.').waitFor();
   expect(await ownersOf('clicks')).toEqual(['c', 'd']);
   expect(releases).toHaveLength(2);
@@ -107,4 +88,103 @@ test.for(['team/db', 'team?db', 'team 100%'])('a typed address opens the lock %s
   const page = await open(`#/lock/${name}`);
   expect(await page.getByRole('heading', { level: 1 }).textContent()).toBe(name);
   await page.getByRole('table', { name: 'Holder' }).getByText('the right one').waitFor();
+});
+
+test('a lock in a session shows the owner of the session wherever its holder appears', async () => {
+  const session = await scene.http.call('POST', '/v1/sessions', { body: { ...LONG, owner: 'worker-7' } });
+  await acquire('bound', { sessionId: session.body.sessionId });
+  const page = await open('#/locks');
+  await page.getByRole('table', { name: 'Longest held' }).getByText('worker-7').waitFor();
+  await page.getByLabel('Owner is').fill('worker-7');
+  const found = page.getByRole('table', { name: '1 lock', exact: true });
+  await found.getByText('worker-7').waitFor();
+  await pressByKeyboard(found.getByRole('link', { name: 'bound' }));
+  await page.getByRole('table', { name: 'Holder' }).getByText('worker-7').waitFor();
+  await page.getByRole('button', { name: 'Release by force' }).click();
+  await page.getByRole('dialog').getByText('worker-7').waitFor();
+  await page.keyboard.press('Escape');
+  await page.locator('button:focus', { hasText: 'Release by force…' }).waitFor();
+});
+
+test('a session is looked up without its id in a URL', async () => {
+  const { sessionId } = (await scene.http.call('POST', '/v1/sessions', { body: { owner: 'worker-8' } })).body;
+  const page = await open('#/access');
+  const request = page.waitForRequest(/v1\/sessions/);
+  await page.getByLabel('Look up a session').fill(sessionId);
+  await page.keyboard.press('Enter');
+  expect((await request).url()).not.toContain(sessionId);
+  await page.getByText('worker-8: the session ends at').waitFor();
+});
+
+test('the search offers the page of a free lock, whose history loads to its end', async () => {
+  const ops = Array.from({ length: 60 }, () => randomUUID()).flatMap((lockToken) => [
+    { op: 'acquire', name: 'free', lockToken },
+    { op: 'release', name: 'free', lockToken },
+  ]);
+  await scene.http.batch(ops);
+  const page = await open('#/locks?search');
+  await page.locator('#prefix:focus').waitFor();
+  await page.keyboard.type('free');
+  await pressByKeyboard(page.getByRole('link', { name: 'free', exact: true }));
+  const older = page.getByRole('button', { name: 'Load older events' });
+  await page.getByText('Only the newest 50 events').waitFor();
+  await pressByKeyboard(older);
+  await page.getByText('Only the newest 100 events').waitFor();
+  await pressByKeyboard(older);
+  await page.getByText('All 120 events').waitFor();
+  await page.getByText('Not updated since').waitFor();
+  expect(await page.getByRole('cell', { name: 'granted' }).count()).toBe(60);
+  expect(await barriersOn(page)).toEqual([]);
+  await pressByKeyboard(page.getByRole('button', { name: 'Show the newest' }));
+  await page.getByText('Only the newest 50 events').waitFor();
+});
+
+test('names that differ only in their spaces look different', async () => {
+  const names = ['s p', 's p ', ' s p', 's  p', 's   p', 's\u00a0p'];
+  for (const name of names) await acquire(name, { ...LONG, owner: 'spaces' });
+  const page = await open('#/locks?owner=spaces');
+  const links = page.getByRole('table', { name: '6 locks' }).getByRole('rowheader').getByRole('link');
+  await links.first().waitFor();
+  expect((await links.allTextContents()).sort()).toEqual(names.sort());
+  const pictures = new Set<string>();
+  for (const link of await links.all()) pictures.add((await link.screenshot()).toString('base64'));
+  expect(pictures.size).toBe(names.length);
+  expect(await page.locator('tbody .space').count()).toBe(8);
+  expect(await barriersOn(page)).toEqual([]);
+});
+
+test('a time that is only a lower bound says so', async () => {
+  await acquire('old', LONG);
+  await enqueue('old', LONG);
+  const page = await open('#/locks?prefix=old');
+  // Only the claims of an older version lack their time.
+  const state = (await scene.http.call('GET', '/v1/locks/old?waiters=true')).body;
+  const json = { ...state, heldAtLeast: true, waiters: [{ ...state.waiters[0], waitedAtLeast: true }] };
+  await page.route('**/v1/locks/old?*', (route) => route.fulfill({ json }));
+  await page.getByRole('link', { name: 'old', exact: true }).click();
+  await page.getByText(/^Held for at least \d+ s/).waitFor();
+  await page.getByRole('table', { name: 'Queue' }).getByText('at least').waitFor();
+});
+
+test('while the server is frozen, every table is marked with its age, and its times stand still', async () => {
+  await acquire('stuck', { ...LONG, owner: 'holder' });
+  await enqueue('stuck', { ...LONG, owner: 'waiter' });
+  const [list, lock] = [await open('#/locks'), await open('#/lock/stuck')];
+  const tables = [
+    ...['Most contended', 'Longest held', /^\d+ locks?/].map((name) => list.getByRole('table', { name })),
+    ...['Holder', 'Queue', 'History'].map((name) => lock.getByRole('table', { name })),
+  ];
+  for (const table of tables) await table.waitFor();
+  scene.server.signal('SIGSTOP');
+  onTestFinished(() => scene.server.signal('SIGCONT'));
+  for (const table of tables) await table.getByText(/out of date: \d+ s old/).waitFor();
+  const queue = lock.getByRole('table', { name: 'Queue' });
+  const [age, waited] = [queue.locator('caption'), queue.locator('tbody')];
+  const before = [await age.textContent(), await waited.textContent()];
+  await until(async () => (await age.textContent()) !== before[0]);
+  expect(await waited.textContent()).toBe(before[1]);
+  for (const page of [list, lock]) expect(await barriersOn(page)).toEqual([]);
+  scene.server.signal('SIGCONT');
+  for (const page of [list, lock])
+    await until(async () => (await page.getByText('out of date').count()) === 0);
 });

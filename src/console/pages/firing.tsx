@@ -1,0 +1,32 @@
+/** The cells that describe a firing, in the list of jobs and on a job's page. */
+import { count, duration, moment } from '../format.ts';
+import { Owner } from '../parts.tsx';
+import { hasFailed } from '../state/jobs.ts';
+import type { Firing } from '../state/responses.ts';
+
+export const FIRING_COLUMNS = ['Outcome', 'Started', '#Duration', 'Ran on', '#Attempts'];
+
+/** @param now until when a running firing is counted, in ms since 1970 */
+export function FiringCells({ firing, now }: { readonly firing: Firing; readonly now: number }) {
+  const { outcome, owner, startedAt, endedAt, attempts } = firing;
+  const hasRun = attempts > 0;
+  const ms = Math.max(0, (endedAt === null ? now : Date.parse(endedAt)) - Date.parse(startedAt));
+  const tone = hasFailed(firing) ? 'bad' : outcome === 'succeeded' && hasRun ? 'good' : undefined;
+  return (
+    <>
+      <td>
+        <b class={tone}>{hasRun ? outcome : 'skipped'}</b>
+        {!hasRun && owner !== '' && (
+          <>
+            {' '}
+            by <Owner owner={owner} />
+          </>
+        )}
+      </td>
+      <td>{moment(startedAt)}</td>
+      <td class="number">{hasRun && (ms < 1_000 ? `${Math.round(ms)} ms` : duration(ms))}</td>
+      <td>{hasRun && <Owner owner={owner} />}</td>
+      <td class="number">{count(attempts)}</td>
+    </>
+  );
+}

@@ -1,0 +1,166 @@
+/** One job: its firings, which an admin can reset or skip. */
+import type { ComponentChildren } from 'preact';
+import { useState } from 'preact/hooks';
+import { Confirm, Result } from '../confirm.tsx';
+import { Older } from '../older.tsx';
+import { Empty, Loaded, Name, Table } from '../parts.tsx';
+import { linkToLock } from '../route.ts';
+import { jobPath, readFirings } from '../state/jobs.ts';
+import { useWallTime } from '../state/live.ts';
+import { usePages } from '../state/pages.ts';
+import type { Firing } from '../state/responses.ts';
+import { type Rejection, request } from '../state/service.ts';
+import { FIRING_COLUMNS, FiringCells } from './firing.tsx';
+
+const EVERY_MS = 2_000;
+
+/** The key is the verb of the API's route. */
+const ACTIONS = {
+  reset: { label: 'Reset', done: 'was reset, and can run again.' },
+  skip: { label: 'Skip', done: 'is marked as succeeded.' },
+} as const;
+
+interface Change {
+  readonly action: keyof typeof ACTIONS;
+  /** As it was when the dialog opened. */
+  readonly firing: Firing;
+}
+
+export function JobPage({ name, mayChange }: { readonly name: string; readonly mayChange: boolean }) {
+  const firings = usePages(name, (query) => readFirings(name, query), EVERY_MS);
+  const now = useWallTime(firings, firings.isPaused);
+  const [change, setChange] = useState<Change>();
+  const [report, setReport] = useState<ComponentChildren>();
+  return (
+    <>
+      <h1>
+        <Name text={name} />
+      </h1>
+      <p>
+        A job. <a href={linkToLock(name)}>Its lock</a> shows who runs it or waits for it, and its history.
+      </p>
+      <Result>{report}</Result>
+      <Loaded live={firings} what="the firings" isPaused={firings.isPaused}>
+        {({ items }) =>
+          items.length === 0 ? (
+            <Empty>No firing of this job has a record.</Empty>
+          ) : (
+            <>
+              <FiringTable firings={items} now={now} onChange={mayChange ? setChange : undefined} />
+              <Older pages={firings} noun="firing" />
+            </>
+          )
+        }
+      </Loaded>
+      {change && (
+        <ChangeDialog
+          name={name}
+          change={change}
+          onEnd={(result) => {
+            setChange(undefined);
+            setReport(result);
+            if (result) firings.showNewest();
+          }}
+        />
+      )}
+    </>
+  );
+}
+
+interface FiringTableProps {
+  readonly firings: readonly Firing[];
+  readonly now: number;
+  /** Undefined if the caller may not change firings. */
+  readonly onChange: ((change: Change) => void) | undefined;
+}
+
+function FiringTable({ firings, now, onChange }: FiringTableProps) {
+  const button = (action: Change['action'], firing: Firing) => (
+    <button
+      type="button"
+      aria-label={`${ACTIONS[action].label} ${firing.key}`}
+      onClick={() => onChange!({ action, firing })}
+    >
+      {ACTIONS[action].label}…
+    </button>
+  );
+  return (
+    <Table
+      caption="Firings, newest first"
+      columns={['Firing', ...FIRING_COLUMNS, ...(onChange ? ['Change'] : [])]}
+    >
+      {firings.map((firing) => (
+        <tr key={firing.key}>
+          <th scope="row">
+            <Name text={firing.key} />
+          </th>
+          <FiringCells firing={firing} now={now} />
+          {onChange && (
+            <td class="action">
+              {firing.outcome !== 'running' && button('reset', firing)}{' '}
+              {firing.outcome !== 'succeeded' && button('skip', firing)}
+            </td>
+          )}
+        </tr>
+      ))}
+    </Table>
+  );
+}
+
+interface ChangeDialogProps {
+  readonly name: string;
+  readonly change: Change;
+  /** Receives a report, or undefined if the admin has cancelled. */
+  readonly onEnd: (report: ComponentChildren) => void;
+}
+
+function ChangeDialog({ name, change, onEnd }: ChangeDialogProps) {
+  const { action, firing } = change;
+  const { label, done } = ACTIONS[action];
+  const key = <Name text={firing.key} />;
+  const report = (
+    <p class="good">
+      The firing {key} {done}
+    </p>
+  );
+  return (
+    <Confirm
+      title={
+        <>
+          {label} the firing {key} of <Name text={name} />?
+        </>
+      }
+      action={label}
+      onConfirm={() => apply(name, change)}
+      onClose={(isDone) => onEnd(isDone ? report : undefined)}
+    >
+      <p>{consequenceOf(change)}</p>
+    </Confirm>
+  );
+}
+
+function consequenceOf({ action, firing: { outcome } }: Change): string {
+  if (action === 'skip') {
+    const running = outcome === 'running' ? ' The attempt that is running is not stopped.' : '';
+    return `It will count as succeeded, so no client will start it again while its record lasts.${running}`;
+  }
+  return outcome === 'succeeded'
+    ? 'Its record will be deleted, so the next client that asks for this firing runs it again. Holdfast does not start it.'
+    : 'Its record will be deleted. You need not reset it for a retry: a firing that has not succeeded can run again.';
+}
+
+async function apply(name: string, { action, firing }: Change): Promise<void> {
+  // The API's reset has no condition, and must not delete a success that the admin hasn't seen. A new attempt is
+  // among the newest records. This read also fails if a proxy changes the job's path.
+  const { items } = await readFirings(name, '?limit=1000');
+  const current = items.find(({ key }) => key === firing.key) ?? firing;
+  if (current.outcome !== firing.outcome || current.startedAt !== firing.startedAt)
+    throw new Error(
+      `Nothing was changed, because this firing has changed meanwhile. Its outcome is now "${current.outcome}".`,
+    );
+  await request(`${jobPath(name)}/${action}`, 'POST', { key: firing.key }).catch((error: Rejection) => {
+    throw error.code === 'lock_held'
+      ? new Error('Nothing was changed, because an attempt is still running.')
+      : error;
+  });
+}
