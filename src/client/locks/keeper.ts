@@ -106,7 +106,9 @@ export class Keeper implements ConnectionEvents {
 
   /** Sends the renewals that are due, and then calls the listeners. */
   notify(): void {
-    if (this.#toNotify.size > 0) this.connection.flush();
+    // Each grant of a busy lock has a `contended` event. If nobody listens, the turn's calls stay in one frame.
+    const unheard = this.#toNotify.has(this.contended) && this.contended.listeners.size === 0 ? 1 : 0;
+    if (this.#toNotify.size > unheard) this.connection.flush();
     for (const notifier of this.#toNotify) this.notifyNow(notifier);
   }
 

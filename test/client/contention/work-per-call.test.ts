@@ -99,6 +99,21 @@ test.each([
   expect(new Set(heard)).toEqual(new Set([times]));
 });
 
+test.each([
+  ['ends no frame early if nobody listens', false, 1],
+  ['sends what is due before a listener runs', true, 2],
+])('the event of a new waiter %s', async (_, listens, flushes) => {
+  await using service = new FakeService();
+  const client = service.client();
+  const lock = await client.acquire('lock');
+  if (listens) lock.on('contended', () => {});
+  const flush = vi.spyOn(Connection.prototype, 'flush');
+  onTestFinished(() => flush.mockRestore());
+  client.acquire('lock', { waitMs: Infinity }).catch(() => undefined);
+  await client.get('lock');
+  expect(flush).toHaveBeenCalledTimes(flushes);
+});
+
 test.each(Object.entries(TRANSPORTS))(
   'over %s, the watchers of a lock share a subscription',
   async (_, transport) => {
