@@ -30,10 +30,10 @@ export type Change =
       readonly put: string;
       readonly value: Uint8Array;
       readonly lease?: string;
-      /** No watch covers this key, so the store need not wake its watches. */
+      /** No watch needs this change at once, so the store may report it up to a second later. */
       readonly unwatched?: true;
     }
-  /** Deletes the keys in [delete, upTo), or one key if `upTo` is missing. */
+  /** Deletes the keys in [delete, upTo), or one key if `upTo` is missing. `unwatched` keys must be in no watch. */
   | { readonly delete: string; readonly upTo?: string; readonly unwatched?: true };
 
 export interface Txn {

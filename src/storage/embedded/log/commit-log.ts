@@ -99,6 +99,7 @@ export class CommitLog {
   /** In use while `isWriting`. */
   private frame: Buffer | undefined;
   private isWriting = false;
+  private base: Base | undefined;
 
   /** @throws LogDamage */
   constructor(database: Database, file: LogFile, memory: SharedMemory) {
@@ -126,7 +127,8 @@ export class CommitLog {
   /** About how many bytes the next transaction will copy into LMDB. */
   pendingBytes(): number {
     const { fields } = this.shared;
-    return fields[Field.editsSalt] === this.database.mark()?.salt ? fields[Field.end] : 0;
+    const salt = fields[Field.editsSalt];
+    return salt === fields[Field.openSalt] || salt === this.database.mark()?.salt ? fields[Field.end] : 0;
   }
 
   /**
@@ -148,13 +150,9 @@ export class CommitLog {
    * rejects with an `AppendFailure`.
    */
   append(termKey: Buffer, expectedRevision: number, edits: readonly Edit[]): Appended {
-    const { database, shared } = this;
-    const { fields } = shared;
-    database.refresh();
-    const mark = database.mark();
+    const { fields } = this.shared;
+    const { mark, storedRevision, storedTerm } = this.baseOf(termKey);
     if (this.isWriting || mark === undefined || mark.fileId !== this.file.id) return 'declined';
-    const storedRevision = database.revision();
-    const storedTerm = database.modRevision(termKey);
     const reserved = this.locked(() => {
       if (fields[Field.openSalt] !== mark.salt) return 'sealed';
       if (fields[Field.editsSalt] !== mark.salt) this.restart(mark.salt);
@@ -165,6 +163,15 @@ export class CommitLog {
       return this.reserve(edits, (this.edits.at(-1)?.revision ?? storedRevision) + 1);
     });
     return typeof reserved === 'string' ? reserved : this.write(reserved);
+  }
+
+  /** Every change of LMDB draws a new salt, so LMDB is read only once per salt and term. */
+  private baseOf(termKey: Buffer): Base {
+    const { base, database } = this;
+    if (base?.mark?.salt === this.shared.fields[Field.openSalt] && base.termKey.equals(termKey)) return base;
+    database.refresh();
+    const [mark, storedRevision] = [database.mark(), database.revision()];
+    return (this.base = { mark, storedRevision, termKey, storedTerm: database.modRevision(termKey) });
   }
 
   private restart(salt: number): void {
@@ -304,6 +311,15 @@ export class CommitLog {
       this.shared.unlock();
     }
   }
+}
+
+/** The state of LMDB that the log's edits follow. */
+interface Base {
+  readonly mark: LogMark | undefined;
+  readonly storedRevision: number;
+  readonly termKey: Buffer;
+  /** The mod revision of `termKey`. */
+  readonly storedTerm: number;
 }
 
 /** A commit that is in memory, and the frame that will make it durable. */

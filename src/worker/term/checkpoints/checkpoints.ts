@@ -341,7 +341,11 @@ export class Checkpoints {
     let bytes = 0;
     if (writing.chunksPut < chunks.length) {
       const value = chunks[writing.chunksPut];
-      changes.push({ put: checkpointKey(owned.slot.number, position, writing.chunksPut), value });
+      changes.push({
+        put: checkpointKey(owned.slot.number, position, writing.chunksPut),
+        value,
+        unwatched: true,
+      });
       bytes += value.length + CHUNK_OVERHEAD_BYTES;
       writing.chunksPut++;
     }
@@ -352,7 +356,7 @@ export class Checkpoints {
     if (writing.toShard === undefined) {
       owned.record = this.recordAfter(writing);
       value = encodeRecord(owned.record);
-      changes.push({ put: slotKey(number), value });
+      changes.push({ put: slotKey(number), value, ...(!isUnserved(writing) && { unwatched: true }) });
       if (writing.arrives) changes.push({ delete: movedKey(number) });
     } else {
       const record = movedRecordOf(writing, writing.toShard);
@@ -362,7 +366,7 @@ export class Checkpoints {
     }
     if (old !== null && chunks.length > 0) {
       const prefix = checkpointPrefix(number, old);
-      changes.push({ delete: prefix, upTo: prefixEnd(prefix) });
+      changes.push({ delete: prefix, upTo: prefixEnd(prefix), unwatched: true });
     }
     this.account(writing);
     if (writing.next !== undefined) left.push(owned);
@@ -400,7 +404,11 @@ export class Checkpoints {
       ? this.unneededTo
       : Math.min(this.unneededTo, this.deletedTo + LIMITS.journalTrimEntries);
     if (to <= this.deletedTo) return;
-    changes.push({ delete: journalKey(this.term, this.deletedTo), upTo: journalKey(this.term, to) });
+    changes.push({
+      delete: journalKey(this.term, this.deletedTo),
+      upTo: journalKey(this.term, to),
+      unwatched: true,
+    });
     this.deletedTo = to;
   }
 
