@@ -19,6 +19,8 @@ export interface SocketEvents {
 export interface Socket {
   /** Call this only while the socket is open. Copies the frame. */
   send(frame: Uint8Array): void;
+  /** While it is on, frames are collected for one write, where the runtime allows that. */
+  cork?(isOn: boolean): void;
   /** Closes the socket. It reports no more events. */
   close(): void;
   /** Whether the socket alone must keep the process alive. */
@@ -68,6 +70,10 @@ class HostSocket implements Socket {
       // A failure of the network never throws here. The report waits until the caller has finished its frames.
       void Promise.resolve().then(() => this.#end(unsupportedRuntime('write to a WebSocket', error)));
     }
+  }
+
+  cork(isOn: boolean): void {
+    this.#socket?.cork?.(isOn);
   }
 
   close(): void {

@@ -12,6 +12,7 @@ export interface AnySocket {
   close(): void;
   /** The following members exist only in Node. */
   terminate?(): void;
+  cork?(isOn: boolean): void;
   keepProcess?(isWanted: boolean): void;
   requestId?: string | undefined;
 }

@@ -47,6 +47,11 @@ export class AddressRace implements AnySocket {
     this.#winner?.send(data);
   }
 
+  cork(isOn: boolean): void {
+    if (isOn) this.#stream?.cork();
+    else this.#stream?.uncork();
+  }
+
   /** Skips the closing handshake, which would keep the process alive if the server is dead. */
   close(): void {
     this.#keepOnly(undefined);

@@ -1,5 +1,6 @@
 /** All calls other than the plain lock, over a WebSocket, over plain HTTP, and with the fake service. */
-import { describe, expect, test } from 'vitest';
+import { Socket } from 'node:net';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { LockHeldError, LockLostError, type LockState } from '../../../../src/client/index.ts';
 import { http } from '../../../../src/client/http-link.ts';
 import { pause } from '../../../../harness/servers/holdfast.ts';
@@ -8,6 +9,15 @@ import { until } from '../../../../harness/patience.ts';
 
 const services = useServices();
 const [[, live], [, fake]] = services;
+
+test('the frames of a release and an acquire leave in one write', async () => {
+  const holdfast = live.client();
+  const first = await holdfast.acquire('written-first');
+  const writev = vi.spyOn(Socket.prototype, '_writev');
+  onTestFinished(() => writev.mockRestore());
+  await Promise.all([first.release(), holdfast.acquire('written-second')]);
+  expect(writev.mock.calls.map(([chunks]) => chunks.length)).toContain(2);
+});
 
 describe.concurrent.each([
   ['websocket', live],
