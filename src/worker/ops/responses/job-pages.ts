@@ -75,9 +75,8 @@ export class JobsPage {
     if (this.hasEndedEarly) return;
     this.covered.push(number);
     this.scanned += table?.jobs.size ?? 0;
-    for (const key of table === undefined ? [] : this.matchingKeys(number, table)) {
-      const last = firstShown(table, table!.jobs.get(key)!.newest, now);
-      if (last === undefined) continue;
+    for (const key of table === undefined ? [] : this.firstKeys(number, table, now)) {
+      const last = firstShown(table, table!.jobs.get(key)!.newest, now)!;
       this.hasEndedEarly = this.isFull;
       if (this.hasEndedEarly) return;
       addJobEntry(this.bytes, number, Buffer.from(key, 'latin1'), Buffer.from(renderFiring(last), 'latin1'));
@@ -97,13 +96,21 @@ export class JobsPage {
     return this.jobs >= this.query.limit || this.bytes.length >= LIMITS.listPageBytesMax;
   }
 
-  private matchingKeys(slot: number, table: JobTable): string[] {
-    const { cursor } = this.query;
+  /** The slot's first matching keys, in order: all of them, or more than the page takes. It never sorts many more. */
+  private firstKeys(slot: number, table: JobTable, now: number): string[] {
+    const { cursor, limit } = this.query;
     const prefix = Buffer.from(this.query.prefix).toString('latin1');
     const after = slot === cursor.slot ? Buffer.from(cursor.key).toString('latin1') : '';
     // A prefix without a namespace also matches keys of other namespaces, which have a 0 byte after it.
     const matches = (key: string): boolean => key.startsWith(prefix) && !key.includes('\0', prefix.length);
-    return [...table.jobs.keys()].filter((key) => key > after && matches(key)).sort();
+    const keys: string[] = [];
+    let before: string | undefined;
+    for (const { key, newest } of table.jobs.values()) {
+      if ((before !== undefined && key >= before) || key <= after || !matches(key)) continue;
+      if (firstShown(table, newest, now) !== undefined) keys.push(key);
+      if (keys.length > 2 * limit + 1) [before] = keys.sort().splice(limit + 1);
+    }
+    return keys.sort();
   }
 }
 
