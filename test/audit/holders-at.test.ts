@@ -220,3 +220,17 @@ it('reads only the events around the given time, however many follow', async () 
   });
   expect(read).toBeLessThan(1_100);
 });
+
+it("takes a firing's events, which have its claim's fencing token, for neither a grant nor a holder", async () => {
+  const events = ['granted', 'firing', 'expired', 'firing'].map((event, i): ShownEvent => ({
+    event,
+    number: i + 1,
+    time: timeOf(i + 1),
+    fencingToken: 1,
+  }));
+  const [granted, , ended] = events;
+  const trail = { ...trailOf(events), hasBeginning: async () => true };
+  expect(await holdersAt(trail, timeOf(2))).toMatchObject({ holders: [{ granted, ended }], complete: true });
+  for (const at of [3, 4])
+    expect(await holdersAt(trail, timeOf(at))).toMatchObject({ holders: [], complete: true });
+});

@@ -155,7 +155,8 @@ async function show(
 }
 
 function rowOf(event: ShownEvent): Row {
-  const { by, why = '' } = event;
+  const { by } = event;
+  const why = [event.why, event.firing].filter((part) => part !== undefined).join(' ');
   return [
     event.time,
     event.event,

@@ -34,6 +34,7 @@ export interface ShownEvent extends Claim {
   readonly ttlMs?: number;
   readonly heldMs?: number;
   readonly by?: string;
+  readonly firing?: string;
   readonly why?: string;
 }
 
@@ -198,6 +199,8 @@ class Search {
 
   /** Adds the next older event. Returns true if events older than this one cannot change the result. */
   private add(event: ShownEvent): boolean {
+    // A firing's event has the token of its attempt even if that claim has ended.
+    const token = event.event === 'firing' ? undefined : event.fencingToken;
     const isGap = event.event === 'gap';
     if (isGap && event.why !== 'before') this.gaps.push(event);
     if (!this.hasPassed && event.time > this.at) {
@@ -207,14 +210,14 @@ class Search {
       // A gap has the time of its end. It began at some time after the previous event.
       this.isUnbroken = !isGap;
       if (isGap) this.reachesPresent = false;
-      else this.addLater(event);
+      else if (token !== undefined) this.addLater(event, token);
       return false;
     }
     if (!this.hasPassed) this.pass(event);
     this.earlierEvents++;
     if (isGap || event.time < (this.trail.completeSince ?? '')) this.isUnbroken = false;
-    if (event.fencingToken !== undefined) this.addEarlier(event, event.fencingToken);
-    const isExclusive = event.fencingToken !== undefined && event.mode === undefined;
+    if (token !== undefined) this.addEarlier(event, token);
+    const isExclusive = token !== undefined && event.mode === undefined;
     // All claims before an exclusive one had ended when it was granted.
     if (isExclusive && event.event !== 'renewed') return true;
     return this.isComplete && [...this.holders.values()].every(({ granted }) => granted !== undefined);
@@ -235,9 +238,8 @@ class Search {
     return this.hasPassed && this.isUnbroken && this.later.size === 0;
   }
 
-  private addLater(event: ShownEvent): void {
-    const { fencingToken: token, heldMs } = event;
-    if (token === undefined) return;
+  private addLater(event: ShownEvent, token: number): void {
+    const { heldMs } = event;
     if (event.event === 'granted') {
       this.later.delete(token);
       this.holders.delete(token);
