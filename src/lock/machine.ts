@@ -29,7 +29,7 @@ import { resetFiring, skipFiring } from './job-ops.ts';
 import { Outcome } from './outcome.ts';
 import { detachWaiter, finishDelay, expireWaiter, grantWaiting } from './queue.ts';
 import { EndReason, RowKind } from './table/row-kinds.ts';
-import { sessionFingerprint } from './session-state/session-losses.ts';
+import { sessionFingerprint } from './table/ended-tokens.ts';
 import { decideSession } from './sessions.ts';
 import type { Slot } from './slot.ts';
 import { Decision } from './decision.ts';

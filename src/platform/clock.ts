@@ -35,12 +35,7 @@ export const systemClock: Clock = {
 };
 
 /** One reading of both clocks. */
-export interface Moment {
-  readonly now: number;
-  readonly wallMs: number;
-}
-
-export function momentOf(clock: Pick<Clock, 'now' | 'wallMs'>): Moment {
+export function momentOf(clock: Pick<Clock, 'now' | 'wallMs'>): { now: number; wallMs: number } {
   return { now: clock.now(), wallMs: clock.wallMs() };
 }
 

@@ -142,7 +142,8 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   'cli/client/shards': ['cli', 'client', 'platform/config/error', 'platform/config/shards'],
   // Checks each system with the code that the server uses for it.
   'cli/doctor': ['api', 'audit', 'cli', 'cluster', 'platform', 'storage', 'worker'],
-  // Accepts shards with the server's code, while no server runs.
+  // These create a cluster, or accept shards, with the server's code, while no server runs.
+  'cli/maintenance/init': ['cli', 'cluster/admin', 'platform', 'storage'],
   'cli/maintenance/restore': ['cli', 'cluster/admin', 'platform', 'storage'],
   cli: ['audit', 'cli', 'client', 'lock/journal/codec', 'lock/journal/dump', 'main', 'platform', 'storage'],
 

@@ -7,7 +7,6 @@
  * missing, damaged, duplicated or foreign chunk.
  */
 import { crc32 } from 'node:zlib';
-import type { Moment } from '../../platform/clock.ts';
 import { ttlPadMs } from '../../platform/limits.ts';
 import {
   CHECKPOINT_VERSION,
@@ -19,7 +18,7 @@ import {
   RecordKind,
   WALL_MS_MAX,
 } from './checkpoint-reader.ts';
-import { restoreAge } from './claim-ages.ts';
+import { type Moment, restoreAge } from './claim-ages.ts';
 import { GRANTED_UNIT_MS, heldSince } from '../held-time.ts';
 import { ByteWriter, JournalError } from './codec.ts';
 import type { EndedTokens } from '../table/ended-tokens.ts';

@@ -4,6 +4,12 @@
  */
 import type { Slot } from '../slot.ts';
 
+/** One reading of both clocks. */
+export interface Moment {
+  readonly now: number;
+  readonly wallMs: number;
+}
+
 /** An older row counts as "at least" this old, which keeps its time from wrapping around (held-time.ts). */
 const AGE_MS_MAX = 365 * 24 * 3_600_000;
 

@@ -4,7 +4,7 @@
  *   group := version:u8 seq:varint (slot:varint length:varint chunk)* crc32:u32
  */
 import { crc32 } from 'node:zlib';
-import type { Moment } from '../../platform/clock.ts';
+import type { Moment } from './claim-ages.ts';
 import type { Slot } from '../slot.ts';
 import { CHUNK_BYTES_MIN, encodeCheckpoint } from './checkpoint.ts';
 import { CRC_BYTES, verifiedReader } from './checkpoint-reader.ts';

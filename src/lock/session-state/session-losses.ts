@@ -2,7 +2,6 @@
  * What a slot stores about locks that sessions have lost, for their keep-alives (docs/internals/sessions.md). The
  * machine and the replay make the same calls.
  */
-import { fingerprintText } from '../table/ended-tokens.ts';
 
 /** 2 KiB in a checkpoint. A loss goes unnoticed only if every slot in which it happened has this many later ones. */
 export const EXPIRED_SESSIONS_MAX = 256;
@@ -49,9 +48,4 @@ export class SessionLosses {
     const forced = this.forced.get(stub);
     return forced !== undefined && now < forced.reportedUntil ? forced.fencingTokens : [];
   }
-}
-
-/** The low 52 bits of the fingerprint of a stub's key, which fit into a varint. */
-export function sessionFingerprint(key: Uint8Array, at: number, length: number): number {
-  return Number.parseInt(fingerprintText(0, key, at, length).slice(3), 16);
 }

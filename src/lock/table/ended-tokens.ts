@@ -447,6 +447,11 @@ export function fingerprintText(hash: number, bytes: Uint8Array, at: number, len
   return [high, low].map((word) => (word >>> 0).toString(16).padStart(8, '0')).join('');
 }
 
+/** The low 52 bits of the fingerprint of a stub's key, which fit into a varint. */
+export function sessionFingerprint(key: Uint8Array, at: number, length: number): number {
+  return Number.parseInt(fingerprintText(0, key, at, length).slice(3), 16);
+}
+
 /** The result of `fingerprint`: signed 32-bit words. */
 let low = 0;
 let high = 0;

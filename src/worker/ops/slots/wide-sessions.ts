@@ -17,7 +17,7 @@
 import type { EffectWriter } from '../../../lock/journal/effects.ts';
 import { apply, forgetExpiry, Outcome } from '../../../lock/machine.ts';
 import type { MachineObserver } from '../../../lock/machine-observer.ts';
-import { sessionFingerprint } from '../../../lock/session-state/session-losses.ts';
+import { sessionFingerprint } from '../../../lock/table/ended-tokens.ts';
 import type { Slot } from '../../../lock/slot.ts';
 import {
   type SessionDeadline,

@@ -6,7 +6,7 @@
 import { loadCheckpoint } from '../../../lock/journal/checkpoint.ts';
 import { Slot } from '../../../lock/slot.ts';
 import type { Arena } from '../../../lock/table/arena.ts';
-import type { Moment } from '../../../platform/clock.ts';
+import type { Moment } from '../../../lock/journal/claim-ages.ts';
 import { type MovingSlot, type OwnedSlot, cleanSlot } from '../../term/owned-slot.ts';
 
 /** @param endedKeepMs how long ended tokens are remembered */
