@@ -16,7 +16,7 @@ export const CLAIM_FIELDS = {
     .string()
     .regex(TOKEN_TEXT)
     .describe('A UUID, or 22–64 characters. Use a new one for each claim, with at least 122 random bits'),
-  fencingToken: z.int().min(1).meta({ format: 'int64' }),
+  fencingToken: z.int().min(1),
   mode: z.enum(MODE_NAMES),
   limit: z.int().optional(),
   permits: z.int().min(2).optional().describe('The permits of a claim on a semaphore; absent if 1'),

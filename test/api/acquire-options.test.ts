@@ -21,7 +21,8 @@ import {
 } from '../../src/protocol/acquire-options.ts';
 import { writeRequest } from '../../loadtest/frames/write-request.ts';
 import { GrowingBytes } from '../../src/protocol/bytes.ts';
-import { acquireBody, batchItem } from '../../src/protocol/openapi/schemas.ts';
+import { batchItem } from '../../src/protocol/openapi/op-schemas.ts';
+import { acquireBody } from '../../src/protocol/openapi/schemas.ts';
 import { opOf, SlotRig } from '../lock/slot-rig.ts';
 import { until } from '../../harness/patience.ts';
 import { call } from './rig/calls.ts';

@@ -201,6 +201,13 @@ export const STAGES: readonly Stage[] = [
     workers: 1,
   },
   {
+    name: 'generated',
+    level: 'full',
+    purpose: 'Ruby, PHP and Rust clients from the OpenAPI document, and the example of "Other languages"',
+    paths: ['generated.clients'],
+    workers: 1,
+  },
+  {
     name: 'client-limits',
     level: 'full',
     purpose: 'each client at the documented limits, beside a lock that must survive',

@@ -68,7 +68,7 @@ function isAllowedByDocument(operation: Operation, { parameters, body }: Call): 
   const fits = operation.parameters.every(
     ({ name, schema }) => !(name in parameters) || violation(schema, parameters[name]) === '',
   );
-  if (body === undefined) return fits && !operation.isBodyRequired;
+  if (body === undefined) return fits && operation.body === undefined;
   return fits && violation(operation.body!, body) === '';
 }
 
@@ -78,10 +78,10 @@ function breaksUnwrittenRule({ route }: Operation, { parameters, body }: Call): 
   const { lockToken, atomic, ops, shards } = (body ?? {}) as Record<string, any>;
   const hasDuplicates = (list: { name: string }[]): boolean =>
     new Set(list.map(({ name }) => name)).size < list.length;
-  if (route === 'GET /v1/ws' || (route === 'GET /v1/locks' && has('cursor'))) return true;
+  if (route === 'GET /v1/ws' || (/^GET \/v1\/(locks|jobs)$/.test(route) && has('cursor'))) return true;
   if (route === 'DELETE /v1/locks/{name}') {
     const isForced = has('force') || has('reason') || has('fencingToken');
-    return isForced ? !(has('force') && has('reason')) : !has('Holdfast-Lock-Token');
+    return isForced ? !(has('force') && has('reason')) || has('outcome') : !has('Holdfast-Lock-Token');
   }
   if ([body ?? {}, ...(ops ?? [])].some(({ permits, limit }) => permits > limit)) return true;
   if (shards !== undefined)

@@ -18,7 +18,6 @@ export interface Operation {
   readonly path: string;
   readonly parameters: readonly Parameter[];
   readonly body: Schema | undefined;
-  readonly isBodyRequired: boolean;
   /** The schema of the response with this status and type; undefined if the document does not list it. */
   response(status: number, contentType: string): Schema | undefined;
 }
@@ -38,10 +37,10 @@ export const OPERATIONS: readonly Operation[] = Object.entries<Schema>(document.
       path,
       parameters: [...parameters, ...(operation.parameters ?? [])],
       body: resolved(operation.requestBody?.content['application/json'].schema),
-      isBodyRequired: operation.requestBody?.required ?? false,
       response(status: number, contentType: string) {
         const response = operation.responses[status];
-        return contentType === '' ? response && {} : resolved(response?.content?.[contentType]?.schema);
+        const content = contentType === '' ? response : response?.content?.[contentType];
+        return content && resolved(content.schema ?? {});
       },
     })),
 );

@@ -38,7 +38,7 @@ function valuesOf(schema: Schema, withJunk: boolean): fc.Arbitrary<unknown> {
 
 /** Ignores rules between fields, so some of these values are invalid, too. */
 function regularValuesOf(schema: Schema, withJunk: boolean): fc.Arbitrary<unknown> {
-  const options: Schema[] | undefined = schema.oneOf ?? schema.anyOf;
+  const options: Schema[] | undefined = schema.oneOf ?? schema.anyOf ?? schema.then?.oneOf;
   if (options !== undefined) return fc.oneof(...options.map((one) => valuesOf(one, withJunk)));
   if ('const' in schema || 'enum' in schema) return fc.constantFrom(...(schema.enum ?? [schema.const]));
   switch (schema.type) {
@@ -70,7 +70,7 @@ function fieldsOf(properties: Schema, withJunk: boolean): Record<string, fc.Arbi
   return Object.fromEntries(entries);
 }
 
-function stringsOf({ format, pattern, maxLength }: Schema): fc.Arbitrary<string> {
+function stringsOf({ format, then, pattern = then?.pattern, maxLength }: Schema): fc.Arbitrary<string> {
   if (format === 'date-time')
     return fc.constantFrom(
       '2026-12-18T03:12:00Z',

@@ -12,7 +12,7 @@ interface Schema {
   readonly properties?: Readonly<Record<string, unknown>>;
 }
 interface Content {
-  readonly content?: Readonly<Record<string, { readonly schema: Schema }>>;
+  readonly content?: Readonly<Record<string, { readonly schema?: Schema }>>;
 }
 interface Call {
   readonly parameters?: readonly { readonly name: string; readonly in: string }[];

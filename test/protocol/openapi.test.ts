@@ -122,7 +122,7 @@ test.each([{ sessionId: 's'.repeat(22) }, { mode: 'semaphore', limit: 2 }, { wai
     expect(violation(AcquireBody, { ...defaultsOf(AcquireBody), ...fields })).toBe('');
     if ('waitMs' in fields) return;
     const item = {
-      ...defaultsOf(BatchBody.properties.ops.items.oneOf[0]),
+      ...defaultsOf(BatchBody.properties.ops.items),
       op: 'acquire',
       name: 'a',
       ...fields,
@@ -130,3 +130,17 @@ test.each([{ sessionId: 's'.repeat(22) }, { mode: 'semaphore', limit: 2 }, { wai
     expect(violation(BatchBody, { ...defaultsOf(BatchBody), ops: [item] })).toBe('');
   },
 );
+
+test('a generated client adds no defaults to the ops of a batch', () => {
+  const { items } = (document.components.schemas as Record<string, Schema>).BatchBody.properties.ops;
+  expect(Object.values<Schema>(items.properties).filter((field) => 'default' in field)).toEqual([]);
+});
+
+test('every integer that can exceed 32 bits says so', () => {
+  const narrow: Schema[] = [];
+  JSON.parse(openApiText('1.2.3'), (_, part: Schema) => {
+    if (part?.type === 'integer' && !(part.maximum < 2 ** 31) && part.format !== 'int64') narrow.push(part);
+    return part;
+  });
+  expect(narrow).toEqual([]);
+});

@@ -14,6 +14,8 @@ export const FieldSource = {
   socket: 2,
   /** A request on a WebSocket whose subprotocol has `sentOnce`. */
   socketWithSentOnce: 3,
+  /** An HTTP body that also has the name and the token. */
+  named: 4,
 } as const;
 export type FieldSource = (typeof FieldSource)[keyof typeof FieldSource];
 
@@ -72,7 +74,7 @@ const BODY: Readonly<Record<string, number>> = {
   consistency: GET,
   waiters: GET,
 };
-/** Batch items have these fields too. */
+/** The fields of every other source. */
 const SOCKET: Readonly<Record<string, number>> = {
   ...BODY,
   name: ACQUIRE | RENEW | ADOPT | RELEASE | DOWNGRADE | GET | VERIFY | WATCH | FORCE,

@@ -1,7 +1,7 @@
 /** The named schemas of the OpenAPI document. Routes refer to request and response bodies by these names. */
-import * as z from 'zod';
 import { claim, session } from '../claim-fields.ts';
 import * as jobs from './job-schemas.ts';
+import * as ops from './op-schemas.ts';
 import * as schemas from './schemas.ts';
 
 export const COMPONENTS = {
@@ -9,7 +9,10 @@ export const COMPONENTS = {
   RenewBody: schemas.renewBody,
   AdoptBody: schemas.adoptBody,
   VerifyBody: schemas.verifyBody,
-  BatchBody: schemas.batchBody,
+  AcquireRequest: ops.acquireRequest,
+  RenewRequest: ops.renewRequest,
+  ReleaseRequest: ops.releaseRequest,
+  BatchBody: ops.batchBody,
   SessionBody: schemas.sessionBody,
   Claim: claim,
   LockState: schemas.lockState,
@@ -21,9 +24,8 @@ export const COMPONENTS = {
   TopLocks: schemas.topLocks,
   TopHistory: schemas.topHistory,
   Verdict: schemas.verdict,
-  Released: schemas.released,
   Session: session.extend({ forced: schemas.forced }),
-  BatchResults: schemas.batchResults,
+  BatchResults: ops.batchResults,
   PlanBody: schemas.planBody,
   ShardsBody: schemas.shardsBody,
   ResumeBody: schemas.resumeBody,
@@ -39,16 +41,3 @@ export const COMPONENTS = {
 } as const;
 
 export type Component = keyof typeof COMPONENTS;
-
-/** Request bodies that may be omitted, because `{}` is valid. */
-export const OPTIONAL_BODIES: readonly Component[] = [
-  'AcquireBody',
-  'RenewBody',
-  'SessionBody',
-  'ResumeBody',
-];
-
-export function jsonSchema(schema: z.ZodType): object {
-  const { $schema: _, ...rest } = z.toJSONSchema(schema, { io: 'input' });
-  return rest;
-}

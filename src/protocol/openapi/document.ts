@@ -1,8 +1,9 @@
 /** Builds `/openapi.json`: an OpenAPI 3.1 document with the routes in routes.ts and this version's limits. */
 import { CODES } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
-import { type Component, COMPONENTS, jsonSchema, OPTIONAL_BODIES } from './components.ts';
-import { PATH_PARAMETERS, type Route, ROUTES } from './routes.ts';
+import { COMPONENTS } from './components.ts';
+import { type Content, PATH_PARAMETERS, type Route, ROUTES } from './routes.ts';
+import { jsonSchema } from './schemas.ts';
 
 const OPENAPI_VERSION = '3.1.0';
 
@@ -129,14 +130,16 @@ function operation(operationId: string, route: Route): object {
     operationId,
     summary,
     ...(parameters && { parameters }),
-    ...(body && { requestBody: { required: !OPTIONAL_BODIES.includes(body), content: contentOf(body) } }),
+    // A missing body means {}, but some generated clients send null for an optional one.
+    ...(body && { requestBody: { required: true, content: contentOf(body) } }),
     responses,
     ...(description !== undefined && { description }),
     ...(isOpen && { security: [] }),
   };
 }
 
-function contentOf(component: Component | 'text'): object {
+function contentOf(component: Content): object {
+  if (component === 'json') return { 'application/json': {} };
   if (component === 'text') return { 'text/plain': { schema: { type: 'string' } } };
   const type = component === 'Problem' ? 'application/problem+json' : 'application/json';
   return { [type]: { schema: { $ref: `#/components/schemas/${component}` } } };

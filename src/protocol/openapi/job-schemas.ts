@@ -1,11 +1,7 @@
 /** The schemas of the routes under /v1/jobs. */
 import * as z from 'zod';
 import { CLAIM_FIELDS } from '../claim-fields.ts';
-import { LIMITS } from '../../platform/limits.ts';
-import { text } from './schemas.ts';
-
-const firingKey = text(1, LIMITS.firingKeyBytesMax);
-const keepMs = CLAIM_FIELDS.ttlMs.optional();
+import { firingKey, keepMs } from './schemas.ts';
 
 const { name, owner } = CLAIM_FIELDS;
 const time = z.string().meta({ format: 'date-time' });

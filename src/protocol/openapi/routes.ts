@@ -8,11 +8,15 @@
 import type { ErrorCode } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { TOP_ORDERS } from '../binary/top.ts';
-import { type Component, jsonSchema } from './components.ts';
-import * as schemas from './schemas.ts';
+import type { Component } from './components.ts';
+import { checkedPattern } from './rules.ts';
+import { jsonSchema, lockName, lockToken, owner, sessionId, text } from './schemas.ts';
 
 /** In the order in which the `Allow` header lists them. HEAD is served wherever GET is. */
 export const METHODS = ['GET', 'POST', 'PUT', 'DELETE'] as const;
+
+/** `json` has no schema. A route with one could not also return 204: generated clients would parse the empty body. */
+export type Content = Component | 'text' | 'json';
 
 export interface Route {
   readonly method: (typeof METHODS)[number];
@@ -27,7 +31,7 @@ export interface Route {
   /** The schema of the request body. */
   readonly body?: Component;
   /** The response body for each status other than `errors`; undefined for a response without a body. */
-  readonly responses: Readonly<Record<number, Component | 'text' | undefined>>;
+  readonly responses: Readonly<Record<number, Content | undefined>>;
   readonly errors: readonly ErrorCode[];
 }
 
@@ -75,16 +79,16 @@ const NAME = {
   name: 'name',
   in: 'path',
   required: true,
-  schema: jsonSchema(schemas.lockName),
-  description: 'The lock name, percent-encoded as one path segment',
+  schema: jsonSchema(lockName),
+  description: 'The lock name, percent-encoded as one path segment. A space is %20, not +',
 };
-const SESSION_ID = { name: 'id', in: 'path', required: true, schema: jsonSchema(schemas.sessionId) };
+const SESSION_ID = { name: 'id', in: 'path', required: true, schema: jsonSchema(sessionId) };
 /** The parameter that each placeholder in a path stands for. */
 export const PATH_PARAMETERS = [NAME, SESSION_ID];
-const TOKEN = { name: 'Holdfast-Lock-Token', in: 'header', schema: jsonSchema(schemas.lockToken) };
+const TOKEN = { name: 'Holdfast-Lock-Token', in: 'header', schema: jsonSchema(lockToken) };
 const SESSION_HEADER = { ...SESSION_ID, name: 'Holdfast-Session-Id', in: 'header' };
 const ID_IN_PATH = 'Deprecated, because proxies log the secret id. Send it in the header Holdfast-Session-Id';
-const PREFIX = query('prefix', jsonSchema(schemas.text(0, LIMITS.nameBytesMax)));
+const PREFIX = query('prefix', jsonSchema(text(0, LIMITS.nameBytesMax)));
 const FLAG = { type: 'string', enum: ['true', 'false'], default: 'false' };
 const CURSOR = 'The nextCursor of the previous page';
 const LIST_CURSOR = query('cursor', { type: 'string', pattern: '^[A-Za-z0-9_-]{3,800}$' }, CURSOR);
@@ -98,7 +102,7 @@ const IDEMPOTENCY_KEY = {
   in: 'header',
   schema: {
     type: 'string',
-    pattern: String.raw`^"(?:[ !#-\[\]-~]|\\["\\]){1,${LIMITS.idempotencyKeyBytesMax}}"$`,
+    ...checkedPattern(String.raw`^"(?:[ !#-\[\]-~]|\\["\\]){1,${LIMITS.idempotencyKeyBytesMax}}"$`),
   },
   description: `A quoted string of at most ${LIMITS.idempotencyKeyBytesMax} characters. Use it instead of lockToken`,
 };
@@ -110,7 +114,7 @@ const FORCE = [
   ),
   query(
     'reason',
-    jsonSchema(schemas.text(1, LIMITS.reasonBytesMax)),
+    jsonSchema(text(1, LIMITS.reasonBytesMax)),
     'Required with force, and not allowed without it. Recorded in the journal',
   ),
   query(
@@ -135,6 +139,30 @@ const HISTORY = [
 ];
 
 export const ROUTES = {
+  acquire: {
+    method: 'POST',
+    path: '/v1/acquire',
+    summary: 'Acquire the lock that the body names',
+    body: 'AcquireRequest',
+    responses: { 201: 'Claim', 200: 'Claim' },
+    errors: ACQUIRE_ERRORS,
+  },
+  renew: {
+    method: 'POST',
+    path: '/v1/renew',
+    summary: 'Renew the claim that the body names',
+    body: 'RenewRequest',
+    responses: { 200: 'Claim' },
+    errors: [...OP_ERRORS, 'not_held', 'session_bound'],
+  },
+  release: {
+    method: 'POST',
+    path: '/v1/release',
+    summary: 'Release the claim that the body names',
+    body: 'ReleaseRequest',
+    responses: { 204: undefined },
+    errors: [...OP_ERRORS, 'not_held', 'mixed_versions'],
+  },
   acquireLock: {
     method: 'POST',
     path: '/v1/locks/{name}',
@@ -157,9 +185,10 @@ export const ROUTES = {
     method: 'DELETE',
     path: '/v1/locks/{name}',
     summary: 'Release a claim (204), or force-release a lock (200)',
+    description: 'A forced release returns how many claims it has ended, such as {"released": 2}',
     parameters: [{ ...TOKEN, description: 'Required unless force is set' }, OUTCOME, ...FORCE],
-    responses: { 204: undefined, 200: 'Released' },
-    errors: [...OP_ERRORS, 'not_held'],
+    responses: { 204: undefined, 200: 'json' },
+    errors: [...OP_ERRORS, 'not_held', 'mixed_versions'],
   },
   getLock: {
     method: 'GET',
@@ -211,7 +240,7 @@ export const ROUTES = {
     summary: 'List locks',
     parameters: [
       PREFIX,
-      query('owner', jsonSchema(schemas.owner)),
+      query('owner', jsonSchema(owner)),
       query('sessionOwners', FLAG, "Show the owners of the holders' sessions, and let owner match them too"),
       PAGE_LIMIT,
       LIST_CURSOR,

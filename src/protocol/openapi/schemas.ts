@@ -2,8 +2,7 @@
  * The schemas of JSON requests and responses, for the OpenAPI document. Requests are validated by
  * hand-written code (protocol/json/request.ts); a test checks that the two agree.
  *
- * The server accepts what the request schemas allow. Rules between fields use `if`, `not` and
- * `dependentSchemas`, which code generators skip; `oneOf` would split a body into several types.
+ * The server accepts what the request schemas allow. The rules between fields are built with rules.ts.
  */
 import * as z from 'zod';
 import { CODES, type ErrorCode } from '../../platform/errors.ts';
@@ -21,6 +20,20 @@ import {
   verified,
   waiter,
 } from '../claim-fields.ts';
+import { checkedPattern, conditional, has, without } from './rules.ts';
+
+const INT32_MAX = 2 ** 31 - 1;
+
+/** Generated clients give an integer without a `format` 32 bits. */
+export function jsonSchema(schema: z.ZodType): object {
+  const { $schema: _, ...rest } = z.toJSONSchema(schema, {
+    io: 'input',
+    override: ({ jsonSchema: part }) => {
+      if (part.type === 'integer' && Number(part.maximum) > INT32_MAX) part.format = 'int64';
+    },
+  });
+  return rest;
+}
 
 const { name, fencingToken, mode, limit, ttlMs, metadata } = CLAIM_FIELDS;
 
@@ -31,13 +44,20 @@ const { name, fencingToken, mode, limit, ttlMs, metadata } = CLAIM_FIELDS;
 export function text(bytesMin: number, bytesMax: number): z.ZodString {
   const pattern = `^(?:[ -~]*|[^\\x00-\\x1f\\x7f-\\x9f]{1,${Math.floor(bytesMax / 4)}})$`;
   const description = `${bytesMin}–${bytesMax} bytes of UTF-8 without control characters`;
-  return z.string().min(bytesMin).max(bytesMax).meta({ pattern, description });
+  return z
+    .string()
+    .min(bytesMin)
+    .max(bytesMax)
+    .meta({ description, ...checkedPattern(pattern) });
 }
 
 /** The name of a lock in a request, and in a response. */
 export const lockName = text(1, LIMITS.nameBytesMax).meta({ not: { enum: ['.', '..'] } });
 export const { lockToken } = CLAIM_FIELDS;
 export const owner = text(0, LIMITS.ownerBytesMax);
+
+export const firingKey = text(1, LIMITS.firingKeyBytesMax);
+export const keepMs = ttlMs.optional().describe('How long the record of the firing lasts');
 
 export const sessionId = z
   .string()
@@ -60,15 +80,12 @@ const SEMAPHORE_ONLY = ACQUIRE_OPTIONS.filter(({ isSemaphoreOnly }) => isSemapho
 const acquireFields = {
   // No `default`, because generated clients would then send it together with a sessionId.
   ttlMs: ttlMs.optional().describe(`Default ${LIMITS.ttlMsDefault}. Not allowed together with sessionId`),
-  lockToken: lockToken.optional(),
   sessionId: sessionId.optional().describe('The session that the claim belongs to, instead of a ttlMs'),
   owner: owner.optional(),
   metadata,
+  firing: firingKey.optional().describe('The key of the firing of a job that the claim is for'),
+  keepMs,
 };
-const idempotencyKey = text(1, LIMITS.idempotencyKeyBytesMax);
-const renewFields = { ttlMs: ttlMs.optional(), metadata };
-const adoptFields = { newLockToken: lockToken, ttlMs: ttlMs.optional() };
-const verifyFields = { fencingToken: fencingToken.optional(), lockToken: lockToken.optional() };
 
 /** Checks which fields can be used together. `ACQUIRE_RULES` says the same in JSON Schema, except that it can't compare `permits` with `limit`. */
 function fieldsFitTogether(acquire: Readonly<Record<string, unknown>>): boolean {
@@ -77,35 +94,40 @@ function fieldsFitTogether(acquire: Readonly<Record<string, unknown>>): boolean 
       ? acquire.limit !== undefined && Number(acquire.permits ?? 1) <= Number(acquire.limit)
       : SEMAPHORE_ONLY.every((field) => acquire[field] === undefined)) &&
     (acquire.sessionId === undefined || acquire.ttlMs === undefined) &&
-    (acquire.idempotencyKey === undefined || acquire.lockToken === undefined)
+    (acquire.idempotencyKey === undefined || acquire.lockToken === undefined) &&
+    (acquire.firing === undefined
+      ? acquire.keepMs === undefined
+      : acquire.sessionId === undefined && (acquire.mode ?? 'exclusive') === 'exclusive')
   );
 }
 
-const has = (field: string, value: unknown): object => ({
-  required: [field],
-  properties: { [field]: { const: value } },
-});
-const without = (field: string): object => ({ not: { required: [field] } });
+export const ACQUIRE_RULES = {
+  ...conditional(has('mode', 'semaphore'), { required: ['limit'] }, { allOf: SEMAPHORE_ONLY.map(without) }),
+  dependentSchemas: {
+    sessionId: without('ttlMs'),
+    idempotencyKey: without('lockToken'),
+    firing: { ...without('sessionId'), properties: { mode: { const: 'exclusive' } } },
+    keepMs: { required: ['firing'] },
+  },
+};
+export const VERIFY_RULES = conditional(
+  without('fencingToken'),
+  { required: ['lockToken'] },
+  without('lockToken'),
+);
 
-function conditional(condition: object, then: object, otherwise?: object): Record<string, object> {
-  // oxlint-disable-next-line unicorn/no-thenable -- a keyword of JSON Schema
-  return { if: condition, then, ...(otherwise && { else: otherwise }) };
+/** An acquire with these options and further fields. */
+export function acquireOf<T extends z.ZodRawShape>(options: readonly AcquireOption[], fields: T) {
+  return z.strictObject({ ...fields, ...acquireFields, ...optionFields(options) }).refine(fieldsFitTogether);
 }
 
-const ACQUIRE_RULES = {
-  ...conditional(has('mode', 'semaphore'), { required: ['limit'] }, { allOf: SEMAPHORE_ONLY.map(without) }),
-  dependentSchemas: { sessionId: without('ttlMs'), idempotencyKey: without('lockToken') },
-};
-const VERIFY_RULES = conditional(without('fencingToken'), { required: ['lockToken'] }, without('lockToken'));
-
-export const acquireBody = z
-  .strictObject({ ...acquireFields, ...optionFields(ACQUIRE_OPTIONS) })
-  .refine(fieldsFitTogether)
-  .meta(ACQUIRE_RULES);
-export const renewBody = z.strictObject(renewFields);
-export const adoptBody = z.strictObject(adoptFields);
+export const acquireBody = acquireOf(ACQUIRE_OPTIONS, { lockToken: lockToken.optional() }).meta(
+  ACQUIRE_RULES,
+);
+export const renewBody = z.strictObject({ ttlMs: ttlMs.optional(), metadata });
+export const adoptBody = z.strictObject({ newLockToken: lockToken, ttlMs: ttlMs.optional() });
 export const verifyBody = z
-  .strictObject(verifyFields)
+  .strictObject({ fencingToken: fencingToken.optional(), lockToken: lockToken.optional() })
   .meta({ description: 'Either fencingToken or lockToken', ...VERIFY_RULES });
 export const sessionBody = z.strictObject({
   ttlMs: ttlMs.optional().meta({ default: LIMITS.ttlMsDefault }),
@@ -113,49 +135,8 @@ export const sessionBody = z.strictObject({
   sessionId: sessionId.optional(),
 });
 
-const acquireInBatch = {
-  ...acquireFields,
-  ...optionFields(ACQUIRE_OPTIONS.filter(({ isNotInBatches }) => !isNotInBatches)),
-};
-const item = <T extends z.ZodRawShape>(op: string, fields: T) =>
-  z.strictObject({ op: z.literal(op), name: lockName, ...fields }).meta({ title: `${op} op` });
-
-export const batchItem = z.discriminatedUnion('op', [
-  item('acquire', { ...acquireInBatch, idempotencyKey: idempotencyKey.optional() })
-    .refine(fieldsFitTogether)
-    .meta(ACQUIRE_RULES),
-  item('renew', { ...renewFields, lockToken }),
-  item('release', { lockToken }),
-  item('downgrade', { lockToken }),
-  item('adopt', { ...adoptFields, lockToken }),
-  item('get', { consistency: z.enum(['strong', 'cached']).optional(), waiters: z.boolean().optional() }),
-  item('verify', verifyFields).meta(VERIFY_RULES),
-  sessionBody.extend({ op: z.literal('session.open') }).meta({ title: 'session.open op' }),
-  z.strictObject({ op: z.literal('session.keepalive'), sessionId }).meta({ title: 'session.keepalive op' }),
-  z.strictObject({ op: z.literal('session.end'), sessionId }).meta({ title: 'session.end op' }),
-]);
-
-export const batchBody = z
-  .strictObject({
-    atomic: z.boolean().optional().meta({
-      default: false,
-      description:
-        'Acquire all locks or none. The ops must be acquires of distinct locks; the status is 409 if one is rejected',
-    }),
-    stragglerMs: z.int().min(1).max(LIMITS.requestTimeoutMsMax).optional().meta({
-      description:
-        'How long the first result waits for the others, which then get outcome_unknown. An atomic batch ignores it',
-    }),
-    ops: z.array(batchItem).max(LIMITS.batchOpsMax),
-  })
-  .meta(conditional(has('atomic', true), { properties: { ops: { items: has('op', 'acquire') } } }));
-
-export const released = z.object({
-  released: z.int().min(0).describe('How many claims were ended'),
-});
-
 export const forced = z
-  .array(z.int().min(0).meta({ format: 'int64' }))
+  .array(z.int().min(0))
   .max(FORCED_MAX)
   .optional()
   .describe(
@@ -182,7 +163,7 @@ export const lockState = z.object({
     .describe(
       'The remaining lock delay after a claim ended without a release. Nobody can acquire the lock until it ends',
     ),
-  revision: z.int().min(0).meta({ format: 'int64' }),
+  revision: z.int().min(0),
   source: z.enum(['shard', 'cache']),
   ageMs: durationMs,
 });
@@ -214,11 +195,6 @@ export const topHistory = z.object({
   missing,
 });
 export const verdict = z.object({ current: z.boolean(), ...verified.partial().shape });
-export const batchResults = z.object({
-  results: z.array(
-    z.object({ status: z.int() }).loose().describe('The same body as for the op alone, with its status'),
-  ),
-});
 
 const count = z.int().min(0);
 const shortName = z.string().regex(/^[a-z0-9-]{1,32}$/);

@@ -204,6 +204,12 @@ describe('rate limits', () => {
       },
     );
 
+    test('can renew and release with the name in the body', async () => {
+      expectProblem(await call(rig, 'POST', '/v1/acquire', claim, bearer(one)), 'rate_limited');
+      expect((await call(rig, 'POST', '/v1/renew', claim, bearer(one))).status).toBe(200);
+      expect((await call(rig, 'POST', '/v1/release', claim, bearer(one))).status).toBe(204);
+    });
+
     test('a batch executes only its renewals and releases', async () => {
       const batch = (...ops: object[]) => call(rig, 'POST', '/v1/batch', { ops }, bearer(one));
       const get = { op: 'get', name: 'leader' };

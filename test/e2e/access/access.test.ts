@@ -289,6 +289,9 @@ describe('callers with all combinations of namespaces, prefixes and rights', () 
 
   /** By route: what the caller must be able to do, and a query or body that changes nothing. */
   const ROUTES: Readonly<Record<string, readonly [May, (string | object)?]>> = {
+    'POST /v1/acquire': ['take', { name: '' }],
+    'POST /v1/renew': ['take', { name: '', lockToken: TOKEN }],
+    'POST /v1/release': ['take', { name: '', lockToken: TOKEN }],
     'POST /v1/locks/{name}': ['take', {}],
     'PUT /v1/locks/{name}': ['take', {}],
     'DELETE /v1/locks/{name}': ['force', '?force=true&reason=x&fencingToken=9007199254740991'],
@@ -345,14 +348,15 @@ describe('callers with all combinations of namespaces, prefixes and rights', () 
       const withoutKey = await new HttpClient(server.url).call(method, targetOf('default', 'a'));
       expect(withoutKey.status).toBe(['/healthz', '/readyz'].includes(path) ? 200 : 401);
       const property = fc.asyncProperty(anyone, someNames, async (caller, [name]) => {
-        const body = typeof more === 'string' ? undefined : more;
+        const isNamed = typeof more !== 'string' && 'name' in more;
+        const body = typeof more === 'string' ? undefined : { ...more, ...(isNamed && { name }) };
         const headers = { 'holdfast-lock-token': TOKEN, 'holdfast-session-id': TOKEN };
         const response = await new HttpClient(server.url, caller.key).call(
           method,
           targetOf(caller.namespace, name),
           { headers, body },
         );
-        const hasName = path.includes('{name}');
+        const hasName = isNamed || path.includes('{name}');
         expect(response.status === FORBIDDEN).toBe(
           !(hasName ? isAllowed(caller, what, name) : may[what](caller)),
         );

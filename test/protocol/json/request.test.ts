@@ -5,13 +5,8 @@ import { ANONYMOUS } from '../../../src/protocol/caller.ts';
 import { type Fields, FieldSource } from '../../../src/protocol/json/fields.ts';
 import { OpBuilder } from '../../../src/protocol/json/request.ts';
 import { build, PACKED, pointers, SOMEBODY, TOKEN } from '../building.ts';
-import {
-  acquireBody,
-  batchItem,
-  renewBody,
-  sessionBody,
-  verifyBody,
-} from '../../../src/protocol/openapi/schemas.ts';
+import { acquireBody, renewBody, sessionBody, verifyBody } from '../../../src/protocol/openapi/schemas.ts';
+import { batchItem } from '../../../src/protocol/openapi/op-schemas.ts';
 
 test('every field of an acquire reaches the op', () => {
   const { op, problems, lockToken, quotedName } = build(Kind.acquire, {
@@ -210,6 +205,7 @@ const value = fc.oneof(
     'semaphore',
     'strong',
     'cached',
+    'failed',
     TOKEN,
     'x'.repeat(300),
     [],
@@ -234,6 +230,9 @@ const FIELDS = [
   'metadata',
   'fencingToken',
   'consistency',
+  'firing',
+  'keepMs',
+  'outcome',
   'other',
 ];
 const someFields = fc

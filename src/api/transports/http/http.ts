@@ -9,6 +9,7 @@ import type { GatewayList } from '../../../cluster/gateway/directory.ts';
 import { LIMITS } from '../../../platform/limits.ts';
 import type { SeesJob } from '../../../platform/metrics/jobs.ts';
 import { Kind } from '../../../platform/op.ts';
+import { FieldSource } from '../../../protocol/json/fields.ts';
 import { openApiText } from '../../../protocol/openapi/document.ts';
 import { type Route, type RouteId, ROUTES } from '../../../protocol/openapi/routes.ts';
 import type { ClusterView } from '../../health/cluster.ts';
@@ -61,7 +62,7 @@ interface RequestHeaders {
 }
 type Handler = (exchange: Exchange, request: RequestHeaders) => void;
 
-const BATCH = ROUTES.runBatch.path;
+const POSTS_WITH_UPKEEP = [ROUTES.runBatch.path, ROUTES.renew.path, ROUTES.release.path];
 /** The console's pages are not part of the API, so the OpenAPI document leaves them out. */
 const CONSOLE_ROUTES: readonly BoundRoute<Handler>[] = ['/', ...CONSOLE_PATHS].map((path) => ({
   method: 'GET',
@@ -78,6 +79,14 @@ const UNKNOWN_PATH = 'There is no such path. /openapi.json lists all paths.';
 const NAME_WITH_SLASH =
   'There is no such path. If the lock has a / in its name, write it as %2F: /v1/locks/a%2Fb is the lock a/b. ' +
   'If you already did, a proxy between you and the service decoded it.';
+/** Some of these clients write a space in a path as `+`, which would name another lock. */
+const GENERATED_CLIENT = 'OpenAPI-Generator/';
+const AMBIGUOUS_PLUS = {
+  pointer: 'path/name',
+  detail:
+    'a + from a generated client may stand for a space. Send the name in the body: ' +
+    'use the operations acquire, renew, release and runBatch',
+};
 
 export class Http {
   private readonly settings: HttpSettings;
@@ -100,6 +109,9 @@ export class Http {
   private handlers(): Record<RouteId, Handler> {
     const { settings } = this;
     return {
+      acquire: plain((exchange) => this.submitFromBody(exchange, Kind.acquire)),
+      renew: plain((exchange) => this.submitFromBody(exchange, Kind.renew)),
+      release: plain((exchange) => this.submitFromBody(exchange, Kind.release)),
       acquireLock: (exchange, request) => this.acquire(exchange, request),
       renewLock: (exchange, request) => this.submitWithLockToken(exchange, request, Kind.renew),
       downgradeLock: (exchange, request) => this.submitWithLockToken(exchange, request, Kind.downgrade),
@@ -196,7 +208,7 @@ export class Http {
     { method, path, query }: Exchange,
     endpoint: Endpoint<Handler> | undefined,
   ): boolean {
-    if (method === 'POST') return path !== BATCH;
+    if (method === 'POST') return !POSTS_WITH_UPKEEP.includes(path);
     if (method !== 'PUT' && method !== 'DELETE') return true;
     if (query !== '' && !/^outcome=\w+$/.test(query)) return true;
     return (
@@ -218,6 +230,8 @@ export class Http {
   ): void {
     const { path, method } = exchange;
     if (endpoint === undefined) return exchange.fault('not_found', unknownPathDetail(path));
+    if (path.includes('+') && request.getHeader('user-agent').startsWith(GENERATED_CLIENT))
+      return exchange.malformed([AMBIGUOUS_PLUS]);
     const handler = endpoint.handlers.get(method);
     if (handler !== undefined) return handler(exchange, request);
     const { allow } = endpoint;
@@ -235,6 +249,12 @@ export class Http {
     const submit = this.expensive(handler);
     return (exchange, request) =>
       this.sharedResponses.respond(exchange, request.getHeader('cache-control'), () => submit(exchange));
+  }
+
+  private submitFromBody(exchange: Exchange, kind: number): void {
+    const request = new OneRequest(kind);
+    request.source = FieldSource.named;
+    exchange.readBody(LIMITS.bodyBytesMax, (fields) => submitOne(this.settings, exchange, request, fields));
   }
 
   private acquire(exchange: Exchange, headers: RequestHeaders): void {

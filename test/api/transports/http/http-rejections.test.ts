@@ -1,6 +1,6 @@
 import { afterEach, expect, test } from 'vitest';
 import { CODES, type ErrorCode } from '../../../../src/platform/errors.ts';
-import { batchResults } from '../../../../src/protocol/openapi/schemas.ts';
+import { batchResults } from '../../../../src/protocol/openapi/op-schemas.ts';
 import { call as callRig, expectProblem, expectQuiet, fresh, TOKEN, withToken } from '../../rig/calls.ts';
 import { raw } from '../../rig/rig.ts';
 import { startSharedRig } from '../../rig/shared-rig.ts';

@@ -1,6 +1,7 @@
 import { afterEach, describe, expect, test } from 'vitest';
 import { claim } from '../../../../src/protocol/claim-fields.ts';
-import { batchResults, lockState, verdict } from '../../../../src/protocol/openapi/schemas.ts';
+import { batchResults } from '../../../../src/protocol/openapi/op-schemas.ts';
+import { lockState, verdict } from '../../../../src/protocol/openapi/schemas.ts';
 import { call as callRig, expectProblem, expectQuiet, fresh, TOKEN, withToken } from '../../rig/calls.ts';
 import { raw, SLOTS } from '../../rig/rig.ts';
 import { startSharedRig } from '../../rig/shared-rig.ts';
@@ -56,6 +57,27 @@ describe('one lock', () => {
     expect([released.status, released.text, released.headers.get('content-length')]).toEqual([204, '', null]);
     expectProblem(await call('PUT', path, {}, headers), 'not_held');
     expect((await call('GET', path)).body).toMatchObject({ held: false, holders: [] });
+  });
+
+  test('its name can be in the body', async () => {
+    const own = { name: 'my job+1', lockToken: TOKEN };
+    const { fencingToken } = claim.parse((await call('POST', '/v1/acquire', { ...own, waitMs: 5 })).body);
+    expectProblem(await call('POST', '/v1/locks/my%20job%2B1'), 'lock_held');
+    const renewed = await call('POST', '/v1/renew', { ...own, ttlMs: 7_000 });
+    expect(renewed.body).toMatchObject({ ...own, fencingToken, ttlMs: 7_000 });
+    for (const missing of ['name', 'lockToken']) {
+      const reply = await call('POST', '/v1/release', { ...own, [missing]: undefined });
+      expect(expectProblem(reply, 'bad_request')).toEqual([`/${missing}`]);
+    }
+    expect((await call('POST', '/v1/release', own)).status).toBe(204);
+    expectProblem(await call('POST', '/v1/renew', own), 'not_held');
+  });
+
+  test('a + in the path of a generated client is rejected, because it may stand for a space', async () => {
+    const generated = { 'user-agent': 'OpenAPI-Generator/1.0.0/ruby' };
+    const reply = await call('POST', '/v1/locks/my+job', {}, generated);
+    expect(expectProblem(reply, 'bad_request')).toEqual(['path/name']);
+    expect((await call('GET', '/v1/locks/my%2Bjob', undefined, generated)).body.held).toBe(false);
   });
 
   test('an acquire that reaches the worker twice creates one claim, with the generated token', async () => {

@@ -41,6 +41,7 @@ export interface HttpContext extends ExpensiveReadsSettings {
 /** The parts of an op that come from the request line and the headers. Absent parts are '' or undefined. */
 export class OneRequest {
   readonly kind: number;
+  source: FieldSource = FieldSource.body;
   /** The lock name from the path: a string if it is printable ASCII, otherwise bytes. */
   name: Uint8Array | string | undefined;
   /** The id of a session, and where the request has it. */
@@ -87,7 +88,7 @@ export function submitOne(
   const { gate, staleRequests, clock } = context;
   const now = (op.receivedAt = clock.now());
   const arrival = gate.arrivalOfRequest(op, exchange.identity, staleRequests.mayHaveWaited(now), () =>
-    flowOf(context, exchange, [op.kind], () => builder.quotedName + builder.sessionId + request.lockToken),
+    flowOf(context, exchange, [op.kind], () => builder.quotedName + builder.sessionId + builder.lockToken),
   );
   if (arrival === undefined) return exchange.rateLimited(exchange.identity.rate.waitMs);
   const rejection = gate.rejectionOf(op, arrival);
@@ -122,14 +123,14 @@ function buildOne(
   request: OneRequest,
   fields: Fields | typeof SCANNED,
 ): void {
-  const { kind, name, session, lockToken, idempotencyKey, force, outcome, page } = request;
+  const { kind, source, name, session, lockToken, idempotencyKey, force, outcome, page } = request;
   builder.clear();
   builder.begin(kind, '', exchange.identity.caller);
   if (typeof name === 'string') builder.nameText(name, 'path/name');
   else if (name !== undefined) builder.nameBytes(name, 'path/name');
   if (session !== undefined) builder.session(session.id, session.pointer);
   if (lockToken !== '') builder.token(lockToken, TOKEN_POINTER);
-  else if (needsLockToken(kind)) {
+  else if (source === FieldSource.body && needsLockToken(kind)) {
     builder.problem(TOKEN_POINTER, 'missing: the lock token of the claim');
   }
   if (idempotencyKey !== '') builder.idempotencyKeyHeader(idempotencyKey);
@@ -140,7 +141,7 @@ function buildOne(
     builder.op.firingsBefore = page.before;
   }
   if (fields === SCANNED) builder.scannedBody(scan);
-  else builder.fields(fields, FieldSource.body, []);
+  else builder.fields(fields, source, []);
   const hasToken = fields === SCANNED ? builder.op.tokenLength !== 0 : 'lockToken' in fields;
   builder.end(context.keyedTokens);
   // If the client is gone when its wait is granted, and nobody else can know the token, the lock is
