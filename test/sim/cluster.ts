@@ -87,6 +87,8 @@ export interface ClusterOptions extends Layout {
   readonly slowHop: number;
   /** No clock jumps or stops. */
   readonly honestClocks: boolean;
+  /** A store will be lost or put back. */
+  readonly losesData?: boolean;
   readonly quotas?: readonly Quota[] | undefined;
   readonly recordsPositions?: boolean;
 }
@@ -320,9 +322,10 @@ export class Cluster {
     };
     this.placeRecords = bootstrapped.places;
     this.identity = { cluster: bootstrapped.id, secret: bootstrapped.secret };
-    // To the audit trail, a counter that doesn't begin at 0 is a gap.
+    // To the audit trail, a counter that doesn't begin at 0 is a gap. One that is above the clock falls at a loss.
+    const aged = this.has('audit') || this.options.losesData ? [] : this.slots;
     for (const store of this.has('wraparound') ? this.listedStores : [])
-      ageStore(store, this.has('audit') ? [] : this.slots, this.random.fork(`age of ${store.name}`));
+      ageStore(store, aged, this.random.fork(`age of ${store.name}`));
     for (let machine = 0; machine < this.options.machines; machine++) {
       if (machine < this.options.machinesAtFirst) this.start(machine);
       else this.machines[machine] = undefined;

@@ -146,6 +146,7 @@ export async function run(seed: number, profileName?: ProfileName, chosen?: Feat
     machinesAtFirst: profile.machinesAtFirst ?? machines,
     slowHop: profile.slowHop ?? SLOW_HOP,
     honestClocks: jumpClock === undefined && stopClock === undefined,
+    losesData: (profile.faults.lose ?? profile.faults.restore) !== undefined,
     quotas: profile.hasQuotas || features.includes('quotas') ? QUOTAS : undefined,
     recordsPositions:
       profile.faults.restore !== undefined ||

@@ -23,7 +23,7 @@ import {
 import { renderChanged, renderPush, renderQueued } from '../../../src/protocol/json/event.ts';
 import type { JsonRequest } from '../../../src/protocol/json/request.ts';
 import { claim, session } from '../../../src/protocol/claim-fields.ts';
-import { lockState, problem, verdict } from '../../../src/protocol/openapi/schemas.ts';
+import { lockState, problem, released, verdict } from '../../../src/protocol/openapi/schemas.ts';
 
 const TOKEN = '00112233-4455-4677-8899-aabbccddeeff';
 
@@ -271,7 +271,7 @@ test('a lock with only waiters reports their mode', () => {
 
 test('a forced release reports how many claims it ended', () => {
   const body = rendered(Kind.force, { sections: Section.queue, queueLength: 2 });
-  expect(body).toEqual({ released: 2 });
+  expect(released.parse(body)).toEqual({ released: 2 });
 });
 
 test('sessions', () => {

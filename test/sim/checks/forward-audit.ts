@@ -22,6 +22,8 @@ const HAS_MORE = 0x80;
 const FIXED_OPTIONS_BYTES = 11;
 /** Flag in the mode: a count and that many further options follow the fixed ones. */
 const HAS_EXTENSION = 0x80;
+const HAS_FIRING_AT = 3;
+const FIRING_HEAD_BYTES = 6;
 /** This value and higher ones replace the term in a group without forwards. */
 const NO_TERM = 0xffff_ffff_ffff_fffdn;
 /** Type of the message that ends a handshake. Messages up to it are not frames. */
@@ -35,7 +37,9 @@ function countForwards(frame: Uint8Array): number {
     at = view.getBigUint64(at) >= NO_TERM ? end : at + GROUP_HEAD_BYTES;
     for (; at < end; count++) {
       at += headBytes(view, at);
+      const hasFiring = view.getUint8(at + HAS_FIRING_AT) === 1;
       at += view.getUint16(at, true);
+      if (hasFiring) at += FIRING_HEAD_BYTES + view.getUint16(at + FIRING_HEAD_BYTES - 2, true);
     }
   }
   return count;

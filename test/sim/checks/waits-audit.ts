@@ -15,7 +15,7 @@
 import { LIMITS } from '../../../src/platform/limits.ts';
 import type { AuditOptions } from './audit-options.ts';
 import { describe } from './checker.ts';
-import { HERD, type History, type OpRecord, type Violation } from './history.ts';
+import { SIDE_PREFIX, HERD, type History, type OpRecord, type Violation } from './history.ts';
 import type { Grant, Idle, Wait } from './journal-state.ts';
 import { tokenHex } from '../actors/request.ts';
 
@@ -87,11 +87,11 @@ class WaitsAudit {
 
   /**
    * Checks that somebody could still receive the grant. Skips copied requests,
-   * because nobody knows which copy the grant was for.
+   * because nobody knows which copy the grant was for, and side locks, whose requests the history lacks.
    */
   checkLive({ name, fencingToken, token, grantedAt, bySince }: Grant): void {
     const ops = this.requestsBefore(name, token, grantedAt);
-    if (ops.some(({ copies }) => copies > 0)) return;
+    if (name.startsWith(SIDE_PREFIX) || ops.some(({ copies }) => copies > 0)) return;
     const { killedAt } = this.history;
     const isDead = ops.every(({ wire, queuedAt }) => {
       const at = killedAt.get(wire) ?? Infinity;

@@ -47,6 +47,11 @@ function isJson({ name, session }: Request, flags: number): boolean {
   return (flags & (OpFlag.full | OpFlag.madeToken)) === OpFlag.full;
 }
 
+/** In a release, the same bit is its outcome. */
+function isKeyed({ op }: Request, flags: number): boolean {
+  return op === 'acquire' && (flags & KindFlag.keyed.bit) !== 0;
+}
+
 function parseJson(kind: number, fields: Fields, { caller }: Identity): Op {
   builder.clear();
   builder.begin(kind, '', caller);
@@ -61,7 +66,7 @@ function fieldsOf(request: Request, flags: number): Fields {
   const { op, token, metadata } = request;
   return {
     name: request.name || undefined,
-    [flags & KindFlag.keyed.bit ? 'idempotencyKey' : 'lockToken']: token || undefined,
+    [isKeyed(request, flags) ? 'idempotencyKey' : 'lockToken']: token || undefined,
     sessionId: request.session || undefined,
     owner: op === 'acquire' || op === 'open' ? request.owner : undefined,
     ttlMs: request.ttlMs || undefined,
@@ -82,14 +87,14 @@ function fieldsOf(request: Request, flags: number): Fields {
 }
 
 function parseBinary(op: Op, request: Request, flags: number, { caller }: Identity): Op {
-  const isKeyed = (flags & KindFlag.keyed.bit) !== 0;
-  const isGenerated = !isKeyed && (flags & OpFlag.madeToken) !== 0;
-  const token = isKeyed || isGenerated ? '' : request.token;
+  const hasKey = isKeyed(request, flags);
+  const isGenerated = !hasKey && (flags & OpFlag.madeToken) !== 0;
+  const token = hasKey || isGenerated ? '' : request.token;
   const metadata = request.op === 'force' ? REASON : request.metadata;
   fillOp(unparsed, { ...request, token, metadata }, (text) => Buffer.from(text));
   if (!['acquire', 'renew', 'downgrade'].includes(request.op)) unparsed.flags &= ~OpFlag.full;
   frame.reset();
-  writeRequest(frame, unparsed, Buffer.from(isKeyed ? request.token : ''));
+  writeRequest(frame, unparsed, Buffer.from(hasKey ? request.token : ''));
   const problem = parseRequest(frame.bytes, frame.view, 0, op, caller, keyedTokens, true);
   if (problem !== '') throw new Error(`${problem}: ${JSON.stringify(request)}`);
   if (isGenerated) op.bytes.set(tokenBytes(request.token), op.tokenAt);

@@ -4,10 +4,11 @@
  */
 import type { Client } from '../actors/client.ts';
 import type { Reply, Request } from '../actors/request.ts';
-import { PLAIN } from '../checks/history.ts';
+import { PLAIN, SIDE_PREFIX } from '../checks/history.ts';
 import type { Cluster } from '../cluster.ts';
 
-const JOBS = ['job/a', 'job/b'];
+/** The history has no requests for these, because the model of linearizability lacks firings. */
+const JOBS = [`${SIDE_PREFIX}job/a`, `${SIDE_PREFIX}job/b`];
 /** A new firing is due this often, and latecomers try any of the last few. */
 const PERIOD_MS = 1_500;
 const LATE_PERIODS = 8;
