@@ -18,7 +18,7 @@ export function addMaintenance(shards: Command): void {
     .option('--json', 'print results and errors as JSON')
     .allowExcessArguments(false)
     .addHelpText('after', '\nExamples:\n  holdfast shards init --shards shards.yaml\n')
-    .action((flags: InitFlags) => respond(flags, async () => (await import('./init.ts')).init(flags)));
+    .action((flags: InitFlags) => respond(flags, async () => (await import('./admin.ts')).init(flags)));
   withStorage(
     shards.command('backup <dir>').description('copy every shard to a new folder, while the service runs'),
     ['backup backups/monday --shards shards.yaml', 'backup backups/monday --data /var/lib/holdfast'],
@@ -35,7 +35,7 @@ export function addMaintenance(shards: Command): void {
       'restore backups/monday --data /var/lib/holdfast --longest-ttl 10m',
     ],
   ).action((dir: string, flags: RestoreFlags) =>
-    respond(flags, async () => (await import('./restore/restore.ts')).restore(dir, flags)),
+    respond(flags, async () => (await import('./admin.ts')).restore(dir, flags)),
   );
   withStorage(
     shards.command('defrag').description('defragment etcd one member at a time, and clear a NOSPACE alarm'),

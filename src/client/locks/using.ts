@@ -32,9 +32,7 @@ export type Work<T> = (lock: Lock) => Promise<T> | T;
 export function checkWork(argument: string, work: unknown): void {
   if (typeof work !== 'function') throw wrong(argument, 'a function', work);
   if (isGenerator(work))
-    throw badRequest(
-      `${argument} must not be a generator function, because calling it does not run its body`,
-    );
+    throw badRequest(`${argument} must not be a generator function, whose body would not run`);
 }
 
 /** Whether this is a generator or a generator function, async or not. @internal */

@@ -113,17 +113,16 @@ export class WebSocketLink implements Link {
 
   send(calls: readonly Call[]): void {
     const out = this.#out;
-    const groups = upkeepFirst(calls);
     // In two writes, the first frame would get a commit of its own, and the second would wait for the next.
-    if (groups.length > 1) this.#socket?.cork?.(true);
-    for (const group of groups) {
+    this.#socket?.cork?.(true);
+    for (const group of upkeepFirst(calls)) {
       for (const call of group) {
         writeCall(out, call);
         if (out.length >= FRAME_BYTES) this.#flush();
       }
       if (out.length > 0) this.#flush();
     }
-    if (groups.length > 1) this.#socket?.cork?.(false);
+    this.#socket?.cork?.(false);
   }
 
   ping(): void {
