@@ -488,7 +488,7 @@ export const LIMITS = {
   compactAfterRevisionsMax: 50_000,
   /** A compaction that takes longer is slow: so much is written meanwhile that history may fill much of the store. */
   slowCompactionMs: 5_000,
-  /** How long a compaction waits for an etcd member that may be hung (storage/etcd/compactions.ts). */
+  /** How long a compaction waits for an etcd member that may be hung. */
   compactionMemberMs: 5_000,
   /** The task of compaction fails each time that it has waited this long for etcd, which goes on regardless. */
   compactionMsMax: 60_000,

@@ -229,8 +229,8 @@ it("takes a firing's events, which have its claim's fencing token, for neither a
     fencingToken: 1,
   }));
   const [granted, , ended] = events;
-  const trail = { ...trailOf(events), hasBeginning: async () => true };
-  expect(await holdersAt(trail, timeOf(2))).toMatchObject({ holders: [{ granted, ended }], complete: true });
-  for (const at of [3, 4])
-    expect(await holdersAt(trail, timeOf(at))).toMatchObject({ holders: [], complete: true });
+  const heldAt = (at: number) =>
+    holdersAt({ ...trailOf(events), hasBeginning: async () => true }, timeOf(at));
+  expect(await heldAt(2)).toMatchObject({ holders: [{ granted, ended }], complete: true });
+  for (const at of [3, 4]) expect(await heldAt(at)).toMatchObject({ holders: [], complete: true });
 });

@@ -15,7 +15,7 @@ import { redisMissing } from '../servers/missing/redis.ts';
 test.skipIf(etcdMissing || redisMissing)('every row has figures for the docs', async ({ onTestFinished }) => {
   const folder = await temporaryFolder();
   onTestFinished(() => folder.remove());
-  const args = 'patterns --seconds 0.1 --warmup 0 --items 20 --processes 1 --json out.json'.split(' ');
+  const args = 'patterns --seconds 0.1 --warmup 0 --items 20 --json out.json'.split(' ');
   const options = { cwd: folder.path, env: { ...process.env, HOLDFAST_TEST_PATIENT: 'true' } };
   await promisify(execFile)(process.execPath, [join(ROOT, 'build/bench/run.js'), ...args], options);
   const results = JSON.parse(await readFile(join(folder.path, 'out.json'), 'utf8'));

@@ -24,6 +24,7 @@ export const COMPONENTS = {
   TopLocks: schemas.topLocks,
   TopHistory: schemas.topHistory,
   Verdict: schemas.verdict,
+  Released: schemas.released,
   Session: session.extend({ forced: schemas.forced }),
   BatchResults: ops.batchResults,
   PlanBody: schemas.planBody,

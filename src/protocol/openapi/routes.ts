@@ -185,7 +185,7 @@ export const ROUTES = {
     method: 'DELETE',
     path: '/v1/locks/{name}',
     summary: 'Release a claim (204), or force-release a lock (200)',
-    description: 'A forced release returns how many claims it has ended, such as {"released": 2}',
+    description: 'The response to a forced release has the schema Released',
     parameters: [{ ...TOKEN, description: 'Required unless force is set' }, OUTCOME, ...FORCE],
     responses: { 204: undefined, 200: 'json' },
     errors: [...OP_ERRORS, 'not_held', 'mixed_versions'],

@@ -135,6 +135,10 @@ export const sessionBody = z.strictObject({
   sessionId: sessionId.optional(),
 });
 
+export const released = z.object({
+  released: z.int().min(0).describe('How many claims were ended'),
+});
+
 export const forced = z
   .array(z.int().min(0))
   .max(FORCED_MAX)

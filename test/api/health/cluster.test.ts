@@ -12,7 +12,7 @@ test('a process waits only briefly for a shard whose state is unknown', () => {
   const log = { info: () => {}, warn: () => {} };
   const shards = ['near', 'far'].map((name) => ({ name }) as ShardSettings);
   const unowned = { groups: [], shardReturned: () => {} };
-  const routing = { lacksOwner: () => true, shardDown: () => {}, unowned } as unknown as Routing;
+  const routing = { lacksOwner: () => true, shardDown: () => {}, unowned, upgrade: {} } as unknown as Routing;
   const identity = { id: 'p', address: 'a:1', version: '1', startedAt: 0 };
   const access = { cutOff: undefined, isConnecting: false, update() {} };
   const view = new ClusterView(

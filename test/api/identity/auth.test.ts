@@ -139,18 +139,19 @@ describe('replace', () => {
 
 describe('rights', () => {
   const KINDS: Record<Right, number[]> = {
-    read: [Kind.get, Kind.verify, Kind.watch],
+    read: [Kind.get, Kind.verify, Kind.watch, Kind.jobGet],
     lock: [
       Kind.acquire,
       Kind.renew,
       Kind.release,
       Kind.downgrade,
+      Kind.adopt,
       Kind.sessionOpen,
       Kind.sessionRenew,
       Kind.sessionEnd,
       Kind.sessionGet,
     ],
-    admin: [Kind.force],
+    admin: [Kind.force, Kind.jobReset, Kind.jobSkip],
     operate: [],
     route: [],
   };

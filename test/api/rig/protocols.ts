@@ -11,6 +11,7 @@ import {
   ResponseBytes,
   Section,
 } from '../../../src/protocol/binary/response.ts';
+import { readForced } from '../../../src/protocol/binary/trailers.ts';
 import { GrowingBytes } from '../../../src/protocol/bytes.ts';
 import { decodeText, tokenText } from '../../../src/protocol/field-checks.ts';
 import { SOCKET_OPS } from '../../../src/protocol/json/fields.ts';
@@ -156,6 +157,7 @@ function fieldsOf(source: ResponseBytes, response: OpResponse, { op }: ApiReques
     sections & section && Object.assign(fields, read());
   const { tokenBytes, tokenAt, tokenLength, sessionBytes, sessionAt, sessionLength } = response;
   add(Section.claim, () => ({ fencingToken: fencingToken || undefined, ttlMs, expiresInMs, waitedMs }));
+  if (op === 'session.keepalive') fields['forced'] = readForced(source, response);
   add(Section.token, () => ({
     [isSession ? 'sessionId' : 'lockToken']: tokenText(tokenBytes, tokenAt, tokenLength),
   }));

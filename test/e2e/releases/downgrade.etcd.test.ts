@@ -43,12 +43,16 @@ describe.skipIf(etcdMissing || releaseMissing)('embedded shards and the previous
     }
   }
 
-  it('each version serves the folder after the other has crashed', async () => {
-    for (const program of [ROOT, release, ROOT]) {
-      await start(program, '--workers', '2', '--audit', 'audit');
-      await goOn();
-      await server.kill();
-    }
+  it('this version serves the folder after a crash of either, and the release only after a clean stop', async () => {
+    const serve = (program: string) => start(program, '--workers', '2', '--audit', 'audit').then(goOn);
+    await serve(ROOT);
+    await server.kill();
+    await expect(serve(release)).rejects.toThrow('another version of Holdfast');
+    await serve(ROOT);
+    await server.stop();
+    await serve(release);
+    await server.kill();
+    await serve(ROOT);
   });
 
   it.each(['the previous release', 'this version'])(
