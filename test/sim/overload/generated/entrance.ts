@@ -93,8 +93,10 @@ export class Entrance {
       for (const call of calls.filter((one) => !fitsBatch(one))) {
         const { op, name, ...fields } = call[0];
         const hasBody = op === 'acquire' || op === 'session.open';
-        const path = { name, session: hasBody ? undefined : fields.sessionId };
-        const request = Object.assign(new OneRequest(SOCKET_OPS.get(op)!), path);
+        const request = new OneRequest(SOCKET_OPS.get(op)!);
+        request.name = name;
+        if (!hasBody && fields.sessionId !== undefined)
+          request.session = { id: fields.sessionId, pointer: '' };
         submitOne(this.context, exchangeOf(identity, remoteEnd, [call]), request, hasBody ? fields : {});
       }
     };
