@@ -147,11 +147,10 @@ function services({ rows }: { rows: Figures[] }) {
 }
 
 function contended(results: Results & { options: Record<'items' | 'runs', number>; failures: string[] }) {
-  const { options, rows, growth, failures } = results;
-  if (failures.length > 0) throw new Error(failures.join('; '));
+  const { options, rows, growth } = results;
   const idle = rows.find(({ perSecond }) => perSecond === 0);
   if (idle) throw new Error(`${idle.name}: ${idle.library} completed no turn`);
-  return { runs: options.runs, items: options.items, rows, growth };
+  return { ...paired(results), items: options.items, rows, growth };
 }
 
 function paired({

@@ -1,5 +1,6 @@
-/** The tables of competing callers. */
+/** The tables of competing callers and of many small clients. */
 import { whole } from '../../loadtest/report/text.ts';
+import type { LoopRow } from '../alternatives/patterns/closed-loop.ts';
 import { PATTERNS } from '../alternatives/patterns/patterns.ts';
 import { readResult } from './parts.ts';
 import { count, method, table, times } from './text.ts';
@@ -19,4 +20,22 @@ export function patterns(result = readResult('patterns')): string[] {
     `The client's CPU µs per item, with ${whole(result.items)} / ${whole(10 * result.items)} items: ${growth.join(', ')}.`,
     method(result),
   ];
+}
+
+/** The README has the other rows of the default server. */
+export function smallClients(result = readResult('patterns')): string[] {
+  const inReadme = readResult('default-server').pairs.map(({ name }) => name);
+  const cell = (row: LoopRow | undefined): string => {
+    if (row === undefined) return '–';
+    // Python's rows have no latency.
+    return count(row.perSecond) + (Number.isFinite(row.p50Ms) ? ` (${times(row.p50Ms)} ms)` : '');
+  };
+  const rows = result.pairs
+    .filter(({ name }) => !inReadme.includes(name))
+    .map(({ name, holdfast, holdfastOnEtcd, redis, ratio }) => [
+      `\`${name}\``,
+      ...[holdfast, holdfastOnEtcd, redis].map(cell),
+      ratio.toFixed(2),
+    ]);
+  return [table('locks/s (median wait) | `npm start` | on etcd | Redis | `npm start` ÷ Redis', rows)];
 }

@@ -16,7 +16,7 @@ export interface Pattern {
   readonly title: string;
   readonly needs: keyof Client;
   readonly callers: number;
-  /** One client calls a server that has no flags, instead of six calling a cluster on etcd. */
+  /** One client calls a server that has no flags, instead of six calling a process on etcd. */
   readonly isOnDefaultServer?: true;
   /** Each caller has a connection of its own instead, or in Python a process. Redis is called in the same way. */
   readonly smallClients?: 'binary' | 'http' | 'python';
