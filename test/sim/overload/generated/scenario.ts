@@ -116,7 +116,8 @@ function isPromised(
   scenario: Scenario,
 ): boolean {
   const { event, eventAtMs, floodAtMs, access, flood } = scenario;
-  if (outcome === 'draining' || outcome === 'closed') return event === 'stop' && to >= eventAtMs;
+  // The stop rejects waiting requests at once, while the application's clock still shows the step before.
+  if (outcome === 'draining' || outcome === 'closed') return event === 'stop' && to + STEP_MS >= eventAtMs;
   // The stragglers of a batch (docs/reference/api.md).
   if (outcome === 'outcome_unknown' && kind.transport === 'http' && isUpkeep && to - from >= kind.ttlMs / 10)
     return true;
