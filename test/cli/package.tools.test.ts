@@ -76,7 +76,7 @@ test('it has no tests or benchmarks, and its command, server, client and types w
   const server = await startHoldfast({ folder: cwd, program: join(cwd, 'node_modules/holdfast') });
   try {
     const { stdout } = await run(process.execPath, ['program.js', server.url], { cwd, timeout: 30_000 });
-    expect(stdout).toBe('order-1 1\n');
+    expect(stdout).toMatch(/^order-1 \d{16}\n$/);
     const slo = await run('npx', ['--no', '--', 'holdfast', 'slo', '--url', server.url, '--quick'], { cwd });
     expect(slo.stdout).toContain('It works.');
   } finally {

@@ -334,8 +334,9 @@ describe.skipIf(etcdMissing)('doctor and serve', () => {
       const own = `--cluster-key key --data new --port ${port} --advertise 127.0.0.1:${port}`.split(' ');
       return (await doctor([...(await onShard(SERVED)(at('new')))!, ...own], folder.path)).lines('cluster');
     };
-    expect(await links(peer.port)).toEqual(matching(/^ok .*leads to this process/));
-    expect(await links(free)).toEqual(matching(/^ok .*accepts links/, /^ok .*leads to this process/));
+    const [final, itself] = [/^ok .*upgrade is final/, /^ok .*leads to this process/];
+    expect(await links(peer.port)).toEqual(matching(final, itself));
+    expect(await links(free)).toEqual(matching(final, /^ok .*accepts links/, itself));
   });
 
   it.concurrent('probes each shard once, also after waiting for one', async ({ onTestFinished }) => {

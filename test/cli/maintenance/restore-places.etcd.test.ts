@@ -14,6 +14,8 @@ import { holdfast } from '../command.ts';
 import { acquireAll, expectRestored } from './locks.ts';
 
 const PLACES = ['global', 'west'];
+/** The first place has none. */
+const PREFIXES = ['', '@west:'];
 
 /** Starts the etcd of a place, whose only shard has the place's name. */
 async function startPlace(
@@ -61,7 +63,7 @@ it.skipIf(etcdMissing)(
     let server = await startHoldfast(options);
     onTestFinished(async () => void (await server.kill()));
     const acquire = (prefix: string) =>
-      Promise.all(PLACES.map((place) => acquireAll(server, `@${place}:${prefix}`)));
+      Promise.all(PREFIXES.map((ofPlace) => acquireAll(server, ofPlace + prefix)));
     await acquire('kept');
     expect(await run('backup saved')).toMatchObject({ code: 0 });
     const lost = await acquire('lost');
@@ -75,7 +77,7 @@ it.skipIf(etcdMissing)(
       shards: PLACES.map((name) => ({ name, restored: true, slots: 4_096 })),
     });
     server = await startHoldfast(options);
-    for (const [i, place] of PLACES.entries()) await expectRestored(server, lost[i], `@${place}:`);
+    for (const [i, prefix] of PREFIXES.entries()) await expectRestored(server, lost[i], prefix);
   },
   PROVISION_MS,
 );

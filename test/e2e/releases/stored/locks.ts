@@ -118,7 +118,7 @@ function wait(http: HttpClient, name: string): Promise<HttpResponse> {
   const body = { lockToken: token(name), ttlMs: DAY_MS, owner: name, waitMs: 300_000 };
   return http.call('POST', `/v1/locks/${encodeURIComponent(`${PREFIX}waited-for`)}`, {
     body,
-    timeoutMs: 60_000,
+    timeoutMs: body.waitMs,
   });
 }
 
