@@ -7,7 +7,7 @@ import { expect, test } from 'vitest';
 import { fairnessOf } from '../../bench/alternatives/patterns/closed-loop.ts';
 import { objectivesOf, type Results } from '../../bench/alternatives/patterns/objectives.ts';
 import { PARTS, readResult } from '../../bench/figures/parts.ts';
-import { patterns } from '../../bench/figures/patterns.ts';
+import { patterns, smallClients } from '../../bench/figures/patterns.ts';
 import { ROOT, temporaryFolder } from '../../harness/servers/holdfast.ts';
 import { etcdMissing } from '../servers/missing/etcd.ts';
 import { redisMissing } from '../servers/missing/redis.ts';
@@ -25,12 +25,13 @@ test.skipIf(etcdMissing || redisMissing)('every row has figures for the docs', a
   expect([measured.length, measured.filter(({ etcd }) => etcd && etcd.perSecond > 0).length]).toEqual([
     12, 4,
   ]);
-  expect([kept.rows.length, kept.growth.length, objectivesOf(kept).length]).toEqual([29, 6, 6]);
+  expect([kept.rows.length, kept.growth.length, objectivesOf(kept).length]).toEqual([29, 6, 11]);
   for (const row of kept.rows) {
     expect(row).toMatchObject({ failed: 0, lost: 0 });
     expect(Math.min(row.perSecond, row.p50Ms, row.fairness, row.clientUs)).toBeGreaterThan(0);
   }
-  expect(patterns({ ...readResult('gate'), ...kept }).join()).not.toMatch(/NaN|undefined/);
+  const stored = { ...readResult('gate'), ...kept };
+  expect([...patterns(stored), ...smallClients(stored)].join()).not.toMatch(/NaN|undefined/);
 });
 
 test('fairness is the share of the callers that get the turns', () => {
