@@ -46,10 +46,10 @@ function handshake(url: string, handshakeTimeout = 60_000): Promise<string> {
 }
 
 describe.skipIf(nginxMissing)('nginx', () => {
-  test('passes the path and the query on unchanged', async () => {
+  test.for(['locks', 'jobs'])('passes the path and the query of %s on unchanged', async (route) => {
     const url = await nginxFor([await scripted((request, response) => response.end(request.url))]);
     for (const name of ['/a', 'a//b/', '../ws', '../peer', '../../readyz', '../../../a', '%2F ?#+;é$1']) {
-      const path = `/v1/locks/${encodeURIComponent(name)}?reason=a%26b+c`;
+      const path = `/v1/${route}/${encodeURIComponent(name)}?reason=a%26b+c`;
       expect(await (await fetch(url + path)).text()).toBe(path);
     }
   });
