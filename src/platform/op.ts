@@ -194,10 +194,7 @@ export const KindFlag = {
   silent: flagOf(64, Kind.cancel),
 
   // ---- versions that don't know these treat every session as narrow (docs/internals/sessions.md)
-  /**
-   * The sender knows wide sessions. Such a session lists its slots as bits, and is extended only `afterStubs`. On an
-   * activation, the worker sets the flag if all processes know them, and the slot then stays pending.
-   */
+  /** The sender knows wide sessions. Such a session lists its slots as bits, and is extended only `afterStubs`. */
   knowsWide: flagOf(64, Kind.sessionRenew, Kind.sessionGet, Kind.sessionEnd),
   /** All stubs of the wide session are renewed. */
   afterStubs: flagOf(16, Kind.sessionRenew),
