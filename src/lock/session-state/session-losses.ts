@@ -16,6 +16,20 @@ interface Forced {
   readonly reportedUntil: number;
 }
 
+/**
+ * A bit for each session that has expired in any slot of this thread. Without it, each wide session would search all
+ * arriving slots after a takeover. A million such sessions set 6 % of the bits.
+ */
+const EXPIRED_BITS = new Uint8Array(2 ** 21);
+
+const byteOf = (fingerprint: number): number => (fingerprint >>> 3) % EXPIRED_BITS.length;
+const bitOf = (fingerprint: number): number => 1 << (fingerprint & 7);
+
+/** If this is false, no slot has the fingerprint in `expired`. */
+export function mayHaveExpired(fingerprint: number): boolean {
+  return (EXPIRED_BITS[byteOf(fingerprint)] & bitOf(fingerprint)) !== 0;
+}
+
 export class SessionLosses {
   /** The fingerprints of the stubs that have expired with claims, oldest first. */
   readonly expired: number[] = [];
@@ -23,6 +37,7 @@ export class SessionLosses {
   readonly forced = new Map<number, Forced>();
 
   addExpired(fingerprint: number): void {
+    EXPIRED_BITS[byteOf(fingerprint)] |= bitOf(fingerprint);
     this.forgetExpired(fingerprint);
     if (this.expired.push(fingerprint) > EXPIRED_SESSIONS_MAX) this.expired.shift();
   }

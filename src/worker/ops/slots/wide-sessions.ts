@@ -24,6 +24,7 @@ import {
   SessionDeadlines,
   type StubName,
 } from '../../../lock/session-state/session-deadlines.ts';
+import { mayHaveExpired } from '../../../lock/session-state/session-losses.ts';
 import { boundCount, findStub, linkStub, unlinkStub } from '../../../lock/table/stubs.ts';
 import { viewOf } from '../../../platform/byte-ranges.ts';
 import { LIMITS, ttlPadMs } from '../../../platform/limits.ts';
@@ -204,6 +205,7 @@ export class WideSessions {
 
   private withStoredLoss(slots: readonly number[], { bytes, keyAt, keyLength }: Op): OwnedSlot[] {
     const fingerprint = sessionFingerprint(bytes, keyAt, keyLength);
+    if (!mayHaveExpired(fingerprint)) return [];
     const owned = slots.map((number) => this.served.owned[number]!);
     return owned.filter(({ slot }) => slot.losses?.expired.includes(fingerprint));
   }
