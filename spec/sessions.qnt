@@ -147,9 +147,10 @@ module sessions {
   /// A keep-alive returns 200.
   pure def renewed(v: World, r: Request): World = {
     val h = v.history
+    val isExcused = r.home.isWide and Set("homeRestarted", "lossDropped").subseteq(h.events)
     val event =
       if (h.lostSlots == Set()) (if (r.home.isWide) "renewedWide" else "renewedNarrow")
-      else "lossMissed"
+      else if (isExcused) "lossForgotten" else "lossMissed"
     { ...v, history: { ...h, promisedUntil: r.startedAt + TTL, lostSlots: Set() } }.finished("keepAlive").noting(event)
   }
 
@@ -247,7 +248,13 @@ module sessions {
 
   action takeOverHome: bool = all {
     not(w.home.isServed),
-    become({ ...w, home: { ...w.home, isServed: true, until: w.now + TTL } }),
+    become({ ...w, home: { ...w.home, isServed: true, until: w.now + TTL } }.noting("homeRestarted")),
+  }
+
+  /// Later losses have displaced the slot's record.
+  action dropLoss(s: int): bool = {
+    val slot = w.slots.get(s)
+    all { slot.hasLoss, become(w.withSlot(s, { ...slot, hasLoss: false }).noting("lossDropped")) }
   }
 
   /// The die makes some steps rare, so that requests finish, and locks live long enough to expire. After a
@@ -271,6 +278,7 @@ module sessions {
         all { die <= 3, moveHome(die > 1) },
         takeOver(s, worker),
         all { die > 6, takeOverHome },
+        all { die <= 6, w.home.isWide, dropLoss(s) },
         all { not(w.home.isServed), pass(1) },
       },
     }
@@ -283,7 +291,8 @@ module sessions {
   /// No reported lock, and not the session, ends before the time that the last keep-alive promised.
   invariant promiseIsKept = not(saw("expiredEarly") or saw("endedEarly"))
 
-  /// A keep-alive returns 200 only if every reported lock is still held.
+  /// A keep-alive returns 200 only if every reported lock is still held, unless a takeover has restarted the home's
+  /// TTL and the record of the loss is gone too (docs/internals/sessions.md).
   invariant renewedMeansHeld = not(saw("lossMissed"))
 
   // ---- observations: what the random runs must reach, or they would prove nothing
