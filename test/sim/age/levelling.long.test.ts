@@ -6,6 +6,7 @@
 import { env, stdout } from 'node:process';
 import { expect, it } from 'vitest';
 import { GROUPS } from '../../../src/lock/journal/group-checkpoint.ts';
+import { EXPIRED_SESSIONS_MAX } from '../../../src/lock/session-state/session-losses.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { bundled } from '../bundled.ts';
 import type * as QuietCluster from './quiet-cluster.ts';
@@ -22,6 +23,7 @@ const CAPPED: readonly (readonly [RegExp, number])[] = [
   [/^InboundForwards\.terms/, LIMITS.slotsOverRegions],
   [/^KnownSessions\./, LIMITS.knownSessionSlotsMax],
   [/^SessionEvents\./, 65_536],
+  [/^SessionLosses\.expired/, LIMITS.slotsOverRegions * EXPIRED_SESSIONS_MAX],
   [/^ShardTtls\.judged/, 4_096],
   [/^UsageTable\./, 2 * LIMITS.usageEntriesMax],
   [/^keys group-checkpoint/, 3 * GROUPS],
