@@ -8,8 +8,11 @@ import { LIMITS } from '../../../../src/platform/limits.ts';
 import { drawScenario, runScenario, type Scenario } from './scenario.ts';
 
 const length = Number(process.env['HOLDFAST_OVERLOAD_SEEDS'] ?? 24);
-/** In the first two, a flood begins soon after the start, beside a bulk job. In the third, a stop finds a queue. */
-const KEPT_SEEDS = [789261717, 789261730, 319917971];
+/**
+ * In the first two, a flood begins soon after the start, beside a bulk job. In the third, a stop finds a queue. In the
+ * fourth, a slow shard takes over 2 s for the acquires after a leak.
+ */
+const KEPT_SEEDS = [789261717, 789261730, 319917971, 315963440];
 /** Ends a scenario that hangs. The largest take seven minutes of a slow core. */
 const SCENARIO_MS = 2_400_000;
 /** In virtual time. The slower worker below needs 1.6 s for the backlog that upkeep may cause. */

@@ -16,6 +16,7 @@ export class Leak {
   /** When an owner was first full. */
   fullAt = Infinity;
   unservedProbes = PROBES;
+  openProbes = PROBES;
   private readonly wire: Wire;
   private readonly allowedBytes: number;
   private sent = 0;
@@ -40,7 +41,10 @@ export class Leak {
   }
 
   probe(): void {
-    this.acquire(PROBES, (outcome) => void (outcome === 'ok' && this.unservedProbes--));
+    this.acquire(PROBES, (outcome) => {
+      this.openProbes--;
+      if (outcome === 'ok') this.unservedProbes--;
+    });
   }
 
   private acquire(length: number, onResponse: Call[1]): void {

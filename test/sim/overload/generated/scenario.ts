@@ -81,7 +81,12 @@ export async function runScenario(
   const leak =
     scenario.leak && new Leak(scenario.applications, connect('leak', { transport: scenario.leak }));
   const calmAt = floodAtMs + FLOOD_MS;
-  for (let now = 0; now < calmAt + (leak ? RECOVERY_MS + PROBE_MS : 0); now += STEP_MS) {
+  const endsAt = (): number => {
+    if (!leak) return calmAt;
+    // A slow shard can take seconds for one commit.
+    return calmAt + RECOVERY_MS + (leak.openProbes > 0 ? LIMITS.requestTimeoutMsDefault : PROBE_MS);
+  };
+  for (let now = 0; now < endsAt(); now += STEP_MS) {
     if (now === scenario.eventAtMs) world.cause(scenario.event);
     if (now >= floodAtMs && now < calmAt) {
       flood.step(now, 2 * scenario.opsPerMs * STEP_MS);
