@@ -15,7 +15,7 @@ import type { ContendedLock } from './table/contended-lock.ts';
 import { EndedTokens } from './table/ended-tokens.ts';
 import { JobTable } from './table/job-table.ts';
 import { latin1 } from './latin1.ts';
-import type { SessionLosses } from './session-state/session-losses.ts';
+import { EXPIRED_SESSIONS_MAX, type SessionLosses } from './session-state/session-losses.ts';
 import type { SessionSlots } from './session-state/session-slots.ts';
 import { RowFlag } from './table/row-kinds.ts';
 import { SummaryField, SummaryFlag } from './table/slot-summary.ts';
@@ -24,11 +24,12 @@ import type { Waiter } from './waiter.ts';
 import { unarmAll } from './table/rows.ts';
 
 /**
- * Approximate bytes of a claim in a checkpoint without its strings, of an ended token, and of a
- * chunk's framing.
+ * Approximate bytes of a claim in a checkpoint without its strings, of an ended token, of an expired
+ * session, and of a chunk's framing.
  */
 const CLAIM_BYTES = 18;
 const ENDED_BYTES = 11;
+const EXPIRED_BYTES = 9;
 const FRAME_BYTES = 32;
 
 /** Approximate memory of a row without its strings: its head, options, index cell and timer. */
@@ -45,9 +46,10 @@ const { EXTRAS, CLEAN, AWAITS_FLOOR } = SummaryFlag;
 /** Returns a number above all that the slot has ever used, or undefined if the counter may not jump yet. */
 export type TokenFloor = () => number | undefined;
 
-/** The largest `sizeBytes` that a slot with these rows can have, however many ended tokens it remembers. */
+/** The largest `sizeBytes` that a slot with these rows can have, however much it remembers. */
 export function sizeBytesBound(rows: number, textBytes: number): number {
-  return FRAME_BYTES + rows * CLAIM_BYTES + textBytes + 2 * LIMITS.endedTokensMax * ENDED_BYTES;
+  const remembered = 2 * LIMITS.endedTokensMax * ENDED_BYTES + EXPIRED_SESSIONS_MAX * EXPIRED_BYTES;
+  return FRAME_BYTES + rows * CLAIM_BYTES + textBytes + remembered;
 }
 
 /**
@@ -351,7 +353,8 @@ export class Slot extends ClaimTable {
 
   /** Approximate size of a checkpoint of this slot. */
   get sizeBytes(): number {
-    return FRAME_BYTES + this.count * CLAIM_BYTES + this.textBytes + this.endedBytes + this.jobBytes;
+    const remembered = this.endedBytes + (this.losses?.expired.length ?? 0) * EXPIRED_BYTES;
+    return FRAME_BYTES + this.count * CLAIM_BYTES + this.textBytes + remembered + this.jobBytes;
   }
 
   /** The part of `sizeBytes` that is records of firings. */

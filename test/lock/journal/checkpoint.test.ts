@@ -4,6 +4,7 @@ import { CHUNK_BYTES_MIN, encodeCheckpoint, loadCheckpoint } from '../../../src/
 import { readCheckpoint } from '../../../src/lock/journal/checkpoint-reader.ts';
 import { JournalError } from '../../../src/lock/journal/codec.ts';
 import { describeCheckpoint } from '../../../src/lock/journal/dump.ts';
+import { EXPIRED_SESSIONS_MAX, SessionLosses } from '../../../src/lock/session-state/session-losses.ts';
 import { Slot } from '../../../src/lock/slot.ts';
 import { full, load, sealed } from './checkpoint-rig.ts';
 import { history, runStep } from '../reference/histories.ts';
@@ -55,6 +56,14 @@ describe('a checkpoint', () => {
 
   it("is about as large as the slot's sizeBytes", () => {
     const { slot } = full();
+    const bytes = encodeCheckpoint(slot, 256 * 1024)[0].length;
+    expect(Math.abs(bytes / slot.sizeBytes - 1)).toBeLessThan(0.15);
+  });
+
+  it("counts expired sessions in the slot's sizeBytes", () => {
+    const slot = new Slot(SLOT, ENDED_KEEP_MS);
+    slot.losses = new SessionLosses();
+    for (let i = 0; i < EXPIRED_SESSIONS_MAX; i++) slot.losses.addExpired(2 ** 51 + i);
     const bytes = encodeCheckpoint(slot, 256 * 1024)[0].length;
     expect(Math.abs(bytes / slot.sizeBytes - 1)).toBeLessThan(0.15);
   });
