@@ -87,8 +87,7 @@ export const MOVE_MUTATIONS: readonly Mutation[] = [
     file: 'src/worker/ownership/handover/move-finisher.ts',
     find: 'if (!lives || isOwn) await',
     replace: 'if (!lives) await',
-    profile: 'lostHomes',
-    seeds: 100,
+    tests: 'test/worker/ownership/handover/move-finisher.test.ts',
   },
   {
     name: 'a move is finished while the worker still has the state in memory',
