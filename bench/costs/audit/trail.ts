@@ -63,7 +63,8 @@ async function measure(
   end: (round: number, chain: Chain) => Promise<void>,
 ): Promise<number> {
   const chain = new Chain(IDENTITY, new Map());
-  numbers.fill(0);
+  // As after the first jump of each slot's counter, which gives events numbers of 16 digits.
+  for (let slot = 0; slot < SLOTS; slot++) numbers[slot] = (Date.now() + slot) * 1_000;
   count = 0;
   let us = 0;
   let events = 0;

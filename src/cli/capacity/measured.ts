@@ -15,7 +15,7 @@ export const PRODUCTION_COSTS = [FITTED.securedCosts, FITTED.auditCosts].reduce(
 export const MEMORY = FITTED.memory;
 
 /** The size of an audit event in Kafka, for names of 21 bytes. Each acquire and each release is one event. */
-export const EVENT_BYTES = 245;
+export const EVENT_BYTES = 286;
 
 /** The events per second that a local audit log takes with a whole core. Each log has all events of its cluster. */
 export const LOG_EVENTS_PER_SECOND = FITTED.logEventsPerSecond;

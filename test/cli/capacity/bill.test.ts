@@ -6,7 +6,7 @@ import { auditNeeds, publishedPerSecond } from '../../../src/cli/capacity/audit.
 import { billFor } from '../../../src/cli/capacity/bill.ts';
 import { AUDIT_RATES, COSTS, EVENT_BYTES } from '../../../src/cli/capacity/measured.ts';
 import { readPrices } from '../../../src/cli/capacity/prices.ts';
-import { Entries } from '../../audit/entries.ts';
+import { Entries, WALL } from '../../audit/entries.ts';
 import { holdfast } from '../command.ts';
 import { temporaryFolder } from '../../../harness/servers/holdfast.ts';
 import { FITTED } from '../../../src/cli/capacity/fitted.ts';
@@ -22,6 +22,7 @@ afterAll(() => folder.remove());
 describe('the measurements', () => {
   it('have the size of a real audit event', () => {
     const entries = new Entries();
+    entries.rig.slot.awaitFloor(() => WALL * 1_000);
     const chain = new CopyingChain(
       { cluster: '6e1f0c7e-7a0e-4c29-9f3d-0c5b5a1e8a11', secret: '00ff' },
       new Map(),
