@@ -52,8 +52,8 @@ export function levelsInBrief(levels = readLevels(), goals = readGoals()): strin
   const missed = further.filter((row) => !isMet(row)).map((row) => `${labelOf(row)} (${missedTargets(row)})`);
   return [
     table('level | ops/s | target: measured | verdict', rows),
-    `Version ${versionsOf(...levels, ...goals)}. Of ${further.length} [further goals](${PERFORMANCE}#further-goals), ` +
-      `it missed ${missed.join(' and ') || 'none'}.`,
+    `Version ${versionsOf(...levels)}. Of ${further.length} [further goals](${PERFORMANCE}#further-goals), ` +
+      `version ${versionsOf(...goals)} missed ${missed.join(' and ') || 'none'}.`,
   ];
 }
 
