@@ -15,7 +15,7 @@ import type { ContendedLock } from './table/contended-lock.ts';
 import { EndedTokens } from './table/ended-tokens.ts';
 import { JobTable } from './table/job-table.ts';
 import { latin1 } from './latin1.ts';
-import { EXPIRED_SESSIONS_MAX, type SessionLosses } from './session-state/session-losses.ts';
+import type { SessionLosses } from './session-state/session-losses.ts';
 import type { SessionSlots } from './session-state/session-slots.ts';
 import { RowFlag } from './table/row-kinds.ts';
 import { SummaryField, SummaryFlag } from './table/slot-summary.ts';
@@ -46,10 +46,9 @@ const { EXTRAS, CLEAN, AWAITS_FLOOR } = SummaryFlag;
 /** Returns a number above all that the slot has ever used, or undefined if the counter may not jump yet. */
 export type TokenFloor = () => number | undefined;
 
-/** The largest `sizeBytes` that a slot with these rows can have, however much it remembers. */
+/** The largest size that `isFull` can see in a slot with these rows, however many ended tokens it remembers. */
 export function sizeBytesBound(rows: number, textBytes: number): number {
-  const remembered = 2 * LIMITS.endedTokensMax * ENDED_BYTES + EXPIRED_SESSIONS_MAX * EXPIRED_BYTES;
-  return FRAME_BYTES + rows * CLAIM_BYTES + textBytes + remembered;
+  return FRAME_BYTES + rows * CLAIM_BYTES + textBytes + 2 * LIMITS.endedTokensMax * ENDED_BYTES;
 }
 
 /**
@@ -348,13 +347,17 @@ export class Slot extends ClaimTable {
 
   /** True if the slot must not get more rows. */
   get isFull(): boolean {
-    return this.sizeBytes - this.jobBytes >= LIMITS.slotBytesMax || this.arena.isOutOfSpace;
+    return this.sizeBytes - this.recordBytes >= LIMITS.slotBytesMax || this.arena.isOutOfSpace;
   }
 
   /** Approximate size of a checkpoint of this slot. */
   get sizeBytes(): number {
-    const remembered = this.endedBytes + (this.losses?.expired.length ?? 0) * EXPIRED_BYTES;
-    return FRAME_BYTES + this.count * CLAIM_BYTES + this.textBytes + remembered + this.jobBytes;
+    return FRAME_BYTES + this.count * CLAIM_BYTES + this.textBytes + this.endedBytes + this.recordBytes;
+  }
+
+  /** The records of firings and of expired sessions. They have bounds of their own, and take no room from locks. */
+  private get recordBytes(): number {
+    return this.jobBytes + (this.losses?.expired.length ?? 0) * EXPIRED_BYTES;
   }
 
   /** The part of `sizeBytes` that is records of firings. */
