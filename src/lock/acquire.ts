@@ -173,7 +173,8 @@ function startWaiting(decision: Decision, row: number, op: Op, graceUntil: numbe
   const { connection, attempt, id, flags, origin, receivedAt, waitMs } = op;
   const until = receivedAt + waitMs;
   const firing = op.hasFiring ? wantedBy(op) : undefined;
-  decision.attach(row, { connection, attempt, id, flags, origin, receivedAt, graceUntil, firing });
+  const isStandby = op.isStandby || op.hasFiring;
+  decision.attach(row, { connection, attempt, id, flags, origin, receivedAt, graceUntil, firing, isStandby });
   decision.slot.claims.setFreeAt(row, until);
   decision.observer.scheduleExpiry(decision.slot, row, until);
 }

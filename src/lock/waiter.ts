@@ -23,6 +23,8 @@ export interface Waiter {
   readonly graceUntil: number;
   /** Only an attached waiter is granted, and its client names the firing again when it reattaches. */
   readonly firing?: WantedFiring | undefined;
+  /** The wait lasts for ever by design: the client has marked it, or it is for a firing. */
+  readonly isStandby: boolean;
 }
 
 /**

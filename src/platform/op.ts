@@ -313,6 +313,15 @@ export class Op {
     this.argument = value;
   }
 
+  /** Whether this acquire's wait lasts for ever by design, like that of an election's follower. */
+  get isStandby(): boolean {
+    return this.kind === Kind.acquire && this.argument !== 0;
+  }
+  set isStandby(value: boolean) {
+    this.requireKind(1 << Kind.acquire);
+    this.argument = Number(value);
+  }
+
   /** The slot in which the session has locks. `slot` is the session's home. */
   get joinedSlot(): number {
     this.requireKind(JOIN_OR_ACTIVATE);

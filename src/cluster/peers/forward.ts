@@ -6,11 +6,11 @@
  *   address  := length:u8 bytes                                                 only for the audit trail
  *   optional := as in protocol/binary/optional-fields.ts, then session principal batch
  *   request  := as in protocol/binary/checked-request.ts, with the id of the forward
- *   firing   := as in protocol/binary/firing.ts; present if the request's fourth byte is 1
+ *   firing   := as in protocol/binary/firing.ts; present if the request's fourth byte has bit 0
  *
  * `flags` is as in op.ts, except that the `forwarded` bit means that `address` is present, and the top
  * bit means that `optional` is present. An address is sent only to processes that declare support for
- * it (storage/slots/formats.ts).
+ * it (storage/slots/formats.ts). Bit 1 of the request's fourth byte marks a standby.
  */
 import { LIMITS } from '../../platform/limits.ts';
 import { Kind, KIND_FLAG_BITS, type Op, OpFlag } from '../../platform/op.ts';
@@ -35,7 +35,8 @@ const FORWARD_HEAD_BYTES = 11;
 const FLAGS = OpFlag.full | OpFlag.madeToken | OpFlag.events | KIND_FLAG_BITS;
 const HAS_OPTIONAL = 0x80;
 const HAS_ADDRESS = OpFlag.forwarded;
-const HAS_FIRING_AT = 3;
+const EXTRA_AT = 3;
+const Extra = { firing: 1, standby: 2 } as const;
 const WAITED_MS_MAX = 0xffff_ffff;
 
 /** Appends `op` as a forward. */
@@ -56,9 +57,10 @@ export function writeForward(out: GrowingBytes, op: Op, id: number, waitedMs: nu
   op.id = id;
   const requestAt = writeCheckedRequest(out, op);
   op.id = own;
+  if (op.isStandby) out.bytes[requestAt + EXTRA_AT] = Extra.standby;
   if (!op.hasFiring) return;
   out.ensure(FIRING_HEAD_BYTES + op.firingLength);
-  out.view.setUint8(requestAt + HAS_FIRING_AT, 1);
+  out.bytes[requestAt + EXTRA_AT] |= Extra.firing;
   out.length = writeFiring(out.view, out.length, op);
 }
 
@@ -98,7 +100,9 @@ export function readForward(bytes: Uint8Array, view: DataView, at: number, end: 
   if ((op.flags & ~FLAGS) !== 0) return -1;
   // A generated token is returned in the response, so it must have 16 bytes and a kind in MAKES_TOKEN.
   if (op.flags & OpFlag.madeToken && (!MAKES_TOKEN.has(op.kind) || op.tokenLength !== 16)) return -1;
-  return next < 0 || bytes[request + HAS_FIRING_AT] === 0 ? next : readForwardedFiring(view, next, end, op);
+  const extra = next < 0 ? 0 : bytes[request + EXTRA_AT];
+  if (extra & Extra.standby && op.kind === Kind.acquire) op.isStandby = true;
+  return extra & Extra.firing ? readForwardedFiring(view, next, end, op) : next;
 }
 
 /** Returns the end of the firing, or -1 if it is malformed. */

@@ -59,6 +59,7 @@ const Flag = {
   cached: 8,
   sentOnce: 16,
   firing: 32,
+  standby: 64,
   succeeded: 32,
   failed: 64,
 } as const;
@@ -153,7 +154,11 @@ export function parseRequest(
     if (flags & Flag.events) op.flags |= OpFlag.events;
     if (flags & Flag.cached) op.set(KindFlag.cached);
     if (flags & Flag.sentOnce) op.set(KindFlag.sentOnce);
-    if (flags >= Flag.firing) return parseWithFiring(view, at, flags, op, caller, keyedTokens);
+    if (flags >= Flag.firing) {
+      if (kind === Kind.acquire) op.isStandby = (flags & Flag.standby) !== 0;
+      if (kind !== Kind.acquire || flags & Flag.firing)
+        return parseWithFiring(view, at, flags, op, caller, keyedTokens);
+    }
   }
   op.keyAt = at + fixed;
   const error = parseBody(view, at, size, flags, op, caller, keyedTokens);
@@ -193,7 +198,7 @@ function parseWithFiring(
 }
 
 function flagsOf(kind: number, hasSentOnce: boolean): number {
-  if (kind === Kind.acquire) return Flag.labels | Flag.optional | Flag.events | Flag.firing;
+  if (kind === Kind.acquire) return Flag.labels | Flag.optional | Flag.events | Flag.firing | Flag.standby;
   if (kind === Kind.release) return Flag.succeeded | Flag.failed | (hasSentOnce ? Flag.sentOnce : 0);
   if (kind === Kind.get) return Flag.cached;
   if (kind === Kind.downgrade) return Flag.labels;

@@ -89,6 +89,10 @@ const SOCKET: Readonly<Record<string, number>> = {
 /** Returns '' if an op of this kind accepts `field` from this source, and an error message otherwise. */
 export function fieldRejection(kind: number, source: FieldSource, field: string): string {
   if (source === FieldSource.socketWithSentOnce && kind === Kind.release && field === 'sentOnce') return '';
+  if (kind === Kind.acquire && field === 'standby')
+    return source === FieldSource.socket || source === FieldSource.socketWithSentOnce
+      ? ''
+      : 'unknown field: over HTTP, send the header Holdfast-Standby';
   const fields = source === FieldSource.body ? BODY : SOCKET;
   if (!Object.hasOwn(fields, field) || (fields[field] & (1 << kind)) === 0) return 'unknown field';
   return source === FieldSource.item && OPTIONS_BY_NAME.get(field)?.isNotInBatches

@@ -159,6 +159,12 @@ export class OpBuilder {
     else this.idempotencyKey(key, pointer);
   }
 
+  /** Sets the mark of a standby from its header. */
+  standbyHeader(value: string): void {
+    if (value === 'true') this.op.isStandby = true;
+    else if (value !== 'false') this.problem('header/Holdfast-Standby', 'must be true or false');
+  }
+
   /** Sets the query parameters of a forced release; at least one of them is given. */
   force(given: ReadonlyMap<string, string>): void {
     if (given.get('force') !== 'true') this.problem('query/force', 'must be true');
@@ -360,6 +366,10 @@ export class OpBuilder {
       case 'consistency':
         if (value === 'cached') this.op.set(KindFlag.cached);
         else if (value !== 'strong') this.problem(pointer, 'must be strong or cached');
+        return;
+      case 'standby':
+        if (typeof value === 'boolean') this.op.isStandby = value;
+        else this.problem(pointer, 'must be true or false');
         return;
       case 'waiters':
       case 'sentOnce':

@@ -106,6 +106,12 @@ const IDEMPOTENCY_KEY = {
   },
   description: `A quoted string of at most ${LIMITS.idempotencyKeyBytesMax} characters. Use it instead of lockToken`,
 };
+const STANDBY = {
+  name: 'Holdfast-Standby',
+  in: 'header',
+  schema: { type: 'string', enum: ['true', 'false'] },
+  description: 'Marks a wait that lasts for ever by design, so that it counts in no alert',
+};
 const FORCE = [
   query(
     'force',
@@ -143,6 +149,7 @@ export const ROUTES = {
     method: 'POST',
     path: '/v1/acquire',
     summary: 'Acquire the lock that the body names',
+    parameters: [STANDBY],
     body: 'AcquireRequest',
     responses: { 201: 'Claim', 200: 'Claim' },
     errors: ACQUIRE_ERRORS,
@@ -167,7 +174,7 @@ export const ROUTES = {
     method: 'POST',
     path: '/v1/locks/{name}',
     summary: 'Acquire a lock',
-    parameters: [IDEMPOTENCY_KEY],
+    parameters: [IDEMPOTENCY_KEY, STANDBY],
     body: 'AcquireBody',
     responses: { 201: 'Claim', 200: 'Claim' },
     errors: ACQUIRE_ERRORS,
