@@ -38,7 +38,7 @@ jobs:
     with:
       script: ci:full
       stage: ${{ matrix.stage }}
-      minutes: 180
+      minutes: 270
 
   # It has a machine of its own, so that no test competes with it.
   compare:

@@ -6,9 +6,10 @@ import { join } from 'node:path';
 import { Argument, Option, program } from 'commander';
 import { ROOT } from '../../harness/servers/holdfast.ts';
 import { provideFor } from '../servers/needs.ts';
+import type { TestFile } from './file-name.ts';
 import { Records } from './records.ts';
 import { type Outcome, runStage } from './run-stage.ts';
-import { filesOfStage, type Stage, STAGES, type TestFile } from './stages.ts';
+import { filesOfStage, type Stage, STAGES } from './stages.ts';
 import { type StageResult, summaryOf } from './summary.ts';
 import { listTestFiles } from './test-files.ts';
 

@@ -5,12 +5,13 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ROOT, temporaryFolder } from '../../harness/servers/holdfast.ts';
 import { provideImageNode } from '../../harness/servers/programs/node.ts';
+import type { Level, TestFile } from './file-name.ts';
 import type { FileResult } from './reporter.ts';
-import type { Level, Stage, TestFile } from './stages.ts';
+import type { Stage } from './stages.ts';
 import { VITEST } from './test-files.ts';
 
 /** The reporter ends a file that hangs much sooner. These limits end whatever else hangs. */
-const STAGE_MS: Record<Level, number> = { ci: 30 * 60_000, full: 120 * 60_000 };
+const STAGE_MS: Record<Level, number> = { ci: 30 * 60_000, full: 240 * 60_000 };
 const REPORTERS = ['--reporter=default', `--reporter=${join(ROOT, 'test/ci/reporter.ts')}`];
 
 export interface Outcome {
@@ -35,9 +36,7 @@ export async function runStage(stage: Stage, files: readonly TestFile[], isPart:
     return runTests([...npm, '--', ...(isPart ? paths : [])], paths, env, limitMs);
   }
   const node = stage.isOnImageNode ? (await provideImageNode()).path : process.execPath;
-  const groups = new Set(files.map(({ group }) => `--project=${group}`));
-  const command = [node, VITEST, 'run', `--maxWorkers=${stage.workers ?? 1}`, ...groups, ...paths];
-  return runTests(command, paths, env, limitMs);
+  return runTests([node, VITEST, 'run', ...paths], paths, env, limitMs);
 }
 
 /** Runs a vitest command. Each of the `expected` files that has no result counts as one failure. */

@@ -5,33 +5,34 @@ import { expect, test } from 'vitest';
 import { filesOf } from '../layout/tree.ts';
 import { ROOT } from '../../harness/servers/holdfast.ts';
 import { NEEDS } from '../servers/needs.ts';
+import { parseTestFile } from './file-name.ts';
 import { filesOfStage, stageOf, STAGES } from './stages.ts';
 import { listTestFiles } from './test-files.ts';
 
 const listed = listTestFiles();
 
-test('every test file is in a group of vitest.config.ts', () => {
+test('every test file is in test/, and has a stage', () => {
   const files = filesOf().filter((path) => /\.(test|spec)\.[cm]?[jt]sx?$/.test(path));
-  expect(files.filter((path) => !listed.some((file) => file.path === path))).toEqual([]);
+  const staged = listed.filter(stageOf).map(({ path }) => path);
+  expect(files.filter((path) => !staged.includes(path))).toEqual([]);
 });
 
-test('every test file has a stage', () => {
-  expect(listed.filter((file) => stageOf(file) === undefined)).toEqual([]);
+test.each([
+  ['test/lock/leases.test.ts', 'test'],
+  ['test/a.front.process.test.ts', 'test'],
+  ['test/a.etcd.leases.test.ts', 'leases'],
+  ['test/a.clients.serial.full.test.ts', 'serial.full'],
+  ['test/a.full.test.ts', undefined],
+])('the stage of %s is %s', (path, stage) => expect(stageOf(parseTestFile(path))?.name).toBe(stage));
+
+test('a file that needs more than Node names the kind compute, leases or serial', () => {
+  const inNpmTest = listed.filter((file) => stageOf(file)?.name === 'test');
+  expect(inNpmTest.filter(({ needsOnlyNode }) => !needsOnlyNode)).toEqual([]);
 });
 
-test('a new file of any group but bench runs in the first level', () => {
-  const groups = ['long', 'etcd', 'redis', 'audit', 'tools', 'clients'];
-  const levels = groups.map((group) => stageOf({ path: `test/new.${group}.test.ts`, group })?.level);
-  expect(levels).toEqual(groups.map(() => 'ci'));
-});
-
-test('every path that a stage names selects a file, and every stage has work', () => {
-  for (const stage of STAGES) {
-    const files = filesOfStage(stage, listed);
-    const unused = stage.paths?.filter((part) => !files.some(({ path }) => path.includes(part)));
-    expect(unused ?? [], stage.name).toEqual([]);
-    expect(stage.script !== undefined || files.length > 0, stage.name).toBe(true);
-  }
+test('every stage has work', () => {
+  const idle = STAGES.filter((stage) => !stage.script && filesOfStage(stage, listed).length === 0);
+  expect(idle).toEqual([]);
 });
 
 test('every row of the needed programs selects a file', () => {
@@ -42,7 +43,9 @@ test('every test that the guarantees cite runs in the first level', () => {
   const page = readFileSync(join(ROOT, 'docs/reference/guarantees.md'), 'utf8');
   const cited = page.match(/(?<=\.\.\/)test\/[\w./-]+/g)!;
   // The files in test/e2e/api/ are the suites of one test file.
-  const paths = cited.map((path) => path.replace(/^test\/e2e\/api\/.*/, 'test/e2e/api.test.ts'));
+  const paths = cited.map((path) =>
+    path.replace(/^test\/e2e\/api\/.*/, 'test/e2e/api.front.process.test.ts'),
+  );
   const firstLevel = listed.filter((file) => stageOf(file)?.level === 'ci').map(({ path }) => path);
   expect(paths.filter((path) => !firstLevel.includes(path))).toEqual([]);
 });

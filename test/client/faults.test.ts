@@ -1,4 +1,4 @@
 import { testRandomFaults } from './model-faults.ts';
 
-// faults.long.test.ts has more seeds.
+// faults.compute.full.test.ts has more seeds.
 testRandomFaults(1, 10);

@@ -1,4 +1,4 @@
-"""Runs recipe.py of the current folder over four days of each time zone, for schedulers.clients.test.ts."""
+"""Runs recipe.py of the current folder over four days of each time zone, for the tests of schedulers."""
 
 import json
 import sys

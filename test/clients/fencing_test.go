@@ -1,4 +1,4 @@
-// Tests the SQL example of docs/guides/go.md. packages.clients.test.ts puts both into one package.
+// Tests the SQL example of docs/guides/go.md. packages.clients.serial.full.test.ts puts both into one package.
 package billing
 
 import (

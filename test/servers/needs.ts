@@ -55,16 +55,16 @@ const tools = (...names: ToolName[]): Need[] => names.map((name) => () => provid
 const ARCHIVE: Need[] = ['KAFKA_SERVER', 'POSTGRES_SERVER', ...programs('s3')];
 
 export const NEEDS: readonly (readonly [paths: RegExp, needs: readonly Need[]])[] = [
-  [/\.(etcd|redis|audit|tools|bench|clients|network)\.test\.ts$/, [serverRuntime, 'ETCD']],
-  [/\.etcd\.test\.ts$/, ['HAPROXY', 'REDIS_SERVER', 'PORCUPINE']],
-  [/\.(redis|bench)\.test\.ts$/, ['REDIS_SERVER']],
-  [/\.audit\.test\.ts$/, [...ARCHIVE, 'PORCUPINE']],
-  [/\.tools\.test\.ts$/, [...ARCHIVE, 'HAPROXY', 'REDIS_SERVER', 'PROMETHEUS', 'ALERTMANAGER']],
-  [/\.clients\.test\.ts$/, ['PYTHON_TOOLS', 'GO', 'STATICCHECK', 'JDK']],
+  [/\.(etcd|redis|audit|tools|bench|clients|network)\./, [serverRuntime, 'ETCD']],
+  [/\.etcd\./, ['HAPROXY', 'REDIS_SERVER', 'PORCUPINE']],
+  [/\.(redis|bench)\./, ['REDIS_SERVER']],
+  [/\.audit\./, [...ARCHIVE, 'PORCUPINE']],
+  [/\.tools\./, [...ARCHIVE, 'HAPROXY', 'REDIS_SERVER', 'PROMETHEUS', 'ALERTMANAGER']],
+  [/\.clients\./, ['PYTHON_TOOLS', 'GO', 'STATICCHECK', 'JDK']],
   [/releases\/(?!stored-(?!trail))|(activity-history|eviction|operations|releases|wait)\.etcd/, ['RELEASE']],
   [/(kafka|release|releases)\.audit|(conformance|exports)\.clients|compare\.bench/, ['RELEASE']],
   // Without root, these tests are skipped.
-  [/\.network\.test\.ts$/, process.getuid?.() === 0 ? ['PORCUPINE', ...tools('ip', 'nft')] : []],
+  [/\.network\./, process.getuid?.() === 0 ? ['PORCUPINE', ...tools('ip', 'nft')] : []],
   [/(conformance|table)\.clients/, [() => buildJavaProgram(JAVA_DRIVER)]],
   [/nginx\.etcd|commands\.bench|conformance\.clients/, ['NGINX']],
   [/(python-hosts|frameworks)\.clients/, ['PYTHON_HOSTS']],

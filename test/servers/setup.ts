@@ -1,5 +1,5 @@
 /**
- * Runs once before each group of tests in vitest.config.ts. It builds dist/, and provides the programs that the
+ * Runs once before each kind of test that may start the program. It builds dist/, and provides the programs that the
  * selected files need. If one of them is missing, the tests that need it are skipped and counted
  * (test/servers/missing/etcd.ts, test/servers/missing/haproxy.ts, …). In CI that is a failure.
  */
@@ -20,7 +20,7 @@ export default async function setup({ vitest }: TestProject): Promise<void> {
   }
 }
 
-/** Each group loads this file again, so completed steps are recorded in the environment. */
+/** Each kind loads this file again, so completed steps are recorded in the environment. */
 function isFirstTime(step: string): boolean {
   const variable = `HOLDFAST_TESTS_${step}_READY`;
   const isFirst = process.env[variable] === undefined;

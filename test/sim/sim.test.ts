@@ -1,6 +1,6 @@
 /**
  * Runs whole clusters with faults from a seed. By default it runs a few seeds;
- * sim.long.test.ts continues until each profile has had three.
+ * sim.compute.full.test.ts continues until each profile has had three.
  *
  *   HOLDFAST_SIM_SEEDS=5000   how many seeds
  *   HOLDFAST_SIM_FROM=1000    the first of them

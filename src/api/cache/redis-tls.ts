@@ -22,7 +22,7 @@ type TlsSettings = Pick<
 
 /**
  * A private method of ioredis. No public option reaches the sockets to sentinels, so package.json pins the
- * exact version. Run `npm run test:group -- redis` when you change it.
+ * exact version. Run `npx vitest run .redis.` when you change it.
  */
 interface SentinelOpener {
   connectToSentinel(sentinel: object, options?: object): unknown;

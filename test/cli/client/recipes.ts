@@ -1,4 +1,4 @@
-/** Runs the code of docs/guides/recipes.md. test/client/package.test.ts checks its types. */
+/** Runs the code of docs/guides/recipes.md. test/client/package.compute.test.ts checks its types. */
 import { chmodSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { transform } from 'esbuild';

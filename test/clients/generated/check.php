@@ -1,5 +1,5 @@
 <?php
-// Uses a generated client on each name in the arguments. generated.clients.test.ts expects the lines that it prints.
+// Uses a generated client on each name in the arguments. The test expects the lines that it prints.
 declare(strict_types=1);
 
 use Holdfast\{ApiException, Configuration};

@@ -1,4 +1,4 @@
-# Uses a generated client on each name in the arguments. generated.clients.test.ts expects the lines that it prints.
+# Uses a generated client on each name in the arguments. The test expects the lines that it prints.
 require 'securerandom'
 require 'holdfast'
 

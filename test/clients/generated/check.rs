@@ -1,4 +1,4 @@
-//! Uses a generated client on each name in the arguments. generated.clients.test.ts expects the lines that it prints.
+//! Uses a generated client on each name in the arguments. The test expects the lines that it prints.
 use holdfast::apis::{configuration::Configuration, default_api as api, Error};
 use holdfast::models::{batch_op::Op, release_request::Outcome, *};
 use std::{env, fmt::Debug, fs::File, io::Read};

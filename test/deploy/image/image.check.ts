@@ -12,8 +12,8 @@ const IMAGE = 'localhost/holdfast';
 /** The containers share this machine's network. */
 const RUN = ['run', CHROOT, '--env=HOLDFAST_HOST=127.0.0.1'];
 const SUITES = {
-  API: ['test/e2e/api.test.ts'],
-  TLS: ['test/e2e/access/tls.test.ts', 'test/api/tls.test.ts'],
+  API: ['test/e2e/api.front.process.test.ts'],
+  TLS: ['test/e2e/access/tls.front.process.test.ts', 'test/api/tls.front.test.ts'],
   'bad-input': [
     'test/e2e/any-request',
     'test/api/transports/http/http',
@@ -96,7 +96,6 @@ it.each(Object.entries(SUITES))('passes the %s tests', async (_, files) => {
     ...'node node_modules/vitest/vitest.mjs run --configLoader=native --no-cache'.split(' '),
     // Its default place is in node_modules, which is read-only here.
     '--experimental.fsModuleCachePath=/data/vitest-modules',
-    ...['unit', 'embedded', 'long'].map((group) => `--project=${group}`),
     ...files,
   );
   expect(output).toMatch(/Tests +\d+ passed \(/);

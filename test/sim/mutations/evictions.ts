@@ -4,11 +4,11 @@ import type { Mutation } from './mutation.ts';
 const EVICTION = 'src/worker/term/eviction/eviction.ts';
 const DEFENCE = 'src/worker/term/eviction/eviction-defence.ts';
 const SUSPECTS = 'src/cluster/membership/peer.ts';
-const PARTIAL_TESTS = 'test/sim/partial-faults.test.ts';
-const MEMBERSHIP_TESTS = 'test/cluster/membership/membership.test.ts';
+const PARTIAL_TESTS = 'test/sim/partial-faults.compute.test.ts';
+const MEMBERSHIP_TESTS = 'test/cluster/membership/membership.compute.test.ts';
 const EVICTION_TESTS = 'test/worker/term/eviction/eviction.test.ts';
 const REGIONS_TESTS = 'test/worker/term/eviction/regions.test.ts';
-const REGION_FAULTS_TESTS = 'test/sim/region-faults.test.ts';
+const REGION_FAULTS_TESTS = 'test/sim/region-faults.compute.test.ts';
 const SUSPECTS_TESTS = 'test/cluster/membership/suspects.test.ts';
 
 export const EVICTION_MUTATIONS: readonly Mutation[] = [

@@ -2,7 +2,7 @@
 import type { Mutation } from './mutation.ts';
 
 const file = 'src/worker/ops/fast-path/fast-path.ts';
-const tests = 'test/worker/ops/fast-path.test.ts';
+const tests = 'test/worker/ops/fast-path.compute.test.ts';
 
 export const FAST_PATH_MUTATIONS: readonly Mutation[] = [
   {

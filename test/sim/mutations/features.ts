@@ -69,20 +69,20 @@ export const FEATURE_MUTATIONS: readonly Mutation[] = [
     file: 'src/worker/ownership/handover/gateway-gate.ts',
     find: 'here.length === 0',
     replace: 'here.length >= 0',
-    tests: 'test/sim/features/gateways.test.ts',
+    tests: 'test/sim/features/gateways.compute.test.ts',
   },
   {
     name: 'a paused owner begins terms after a conversion',
     file: 'src/storage/slots/processes/layout.ts',
     find: 'region === undefined &&',
     replace: 'false &&',
-    tests: 'test/sim/features/gateways.test.ts',
+    tests: 'test/sim/features/gateways.compute.test.ts',
   },
   {
     name: 'a gateway with a stale view stays ready',
     file: 'src/cluster/membership/rules.ts',
     find: 'if (!isStale(view)) return',
     replace: 'return',
-    tests: 'test/sim/features/gateways.test.ts',
+    tests: 'test/sim/features/gateways.compute.test.ts',
   },
 ];

@@ -168,6 +168,6 @@ export const MOVE_MUTATIONS: readonly Mutation[] = [
     file: 'src/worker/ownership/slot-planner.ts',
     find: 'placeShards(this.cluster, this.shardsPlan)',
     replace: 'placeShards(this.cluster, undefined)',
-    tests: 'test/sim/growth/settling.test.ts',
+    tests: 'test/sim/growth/settling.compute.test.ts',
   },
 ];

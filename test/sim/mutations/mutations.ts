@@ -437,7 +437,7 @@ export const MUTATIONS: readonly Mutation[] = [
     file: 'src/lock/table/rows.ts',
     find: ' && arena.tableOf(row) === table;',
     replace: ';',
-    tests: 'test/lock/table/arena.test.ts',
+    tests: 'test/lock/table/arena.compute.test.ts',
   },
   {
     name: 'a timer checks the slot that set it instead of the one that now owns the block',

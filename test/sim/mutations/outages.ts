@@ -3,7 +3,7 @@ import type { Mutation } from './mutation.ts';
 
 const BY_SEEDS = { profile: 'outages', seeds: 20, features: ['codecs', 'standby'] } as const;
 const BY_KEPT = { tests: 'test/worker/ownership/standby/kept-slots.test.ts' };
-const BY_UNDO = { tests: 'test/lock/journal/undo.test.ts' };
+const BY_UNDO = { tests: 'test/lock/journal/undo.compute.test.ts' };
 const BY_ARRIVAL = { tests: 'test/worker/ownership/takeover/arrival.test.ts' };
 
 export const OUTAGE_MUTATIONS: readonly Mutation[] = [

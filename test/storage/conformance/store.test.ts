@@ -1,4 +1,4 @@
-/** Runs the conformance tests on the embedded store. store.etcd.test.ts runs them on etcd. */
+/** Runs the conformance tests on the embedded store. store.etcd.leases.test.ts runs them on etcd. */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

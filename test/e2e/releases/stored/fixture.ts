@@ -58,7 +58,7 @@ export const hasGroupCheckpoints = (release: string): boolean => !BEFORE_GROUP_C
 export const hasWideSessions = (release: string): boolean => !BEFORE_WIDE_SESSIONS.includes(release);
 export const hasCommitLog = (release: string): boolean => existsSync(join(folderOf(release), 's0.log.gz'));
 
-/** Whether the data began with a restore. backups.etcd.test.ts has restores of etcd. */
+/** Whether the data began with a restore. backups.etcd.leases.test.ts has restores of etcd. */
 export const hasTokenFloor = (release: string, { etcd }: Place): boolean =>
   hasGroupCheckpoints(release) && etcd === undefined;
 

@@ -1,6 +1,6 @@
 /**
  * Kills or stops one of two processes on the same shards. The other must soon
- * serve all slots. fencing.etcd.test.ts tests a process that only hangs.
+ * serve all slots. fencing.etcd.leases.test.ts tests a process that only hangs.
  */
 import { randomBytes } from 'node:crypto';
 import { writeFileSync } from 'node:fs';

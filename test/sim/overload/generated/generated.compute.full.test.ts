@@ -38,7 +38,7 @@ test.each(['acquire, finally release', 'mostly unknown release', 'mostly unknown
         { transport: 'binary', holds: 'locks', locks: 200, ttlMs: 10_000, waiters: 0, jobRate: 10 },
       ],
       flood: { transport: 'binary', op, connections: 24, frameOps: 64, isOpenLoop: true, backsOff: false },
-      // Until the first rebalance, one owner may have all slots. kept.test.ts has a flood during it.
+      // Until the first rebalance, one owner may have all slots. kept.compute.test.ts has a flood during it.
       floodAtMs: LIMITS.rebalanceDelayMs + 1_000,
       leak: undefined,
     };

@@ -5,7 +5,7 @@
  *
  * HOLDFAST_FAULTS and HOLDFAST_SEED choose how many faults, and which:
  *
- *   HOLDFAST_FAULTS=1000 HOLDFAST_SEED=7 npx vitest run test/client/live/random-faults.long.test.ts
+ *   HOLDFAST_FAULTS=1000 HOLDFAST_SEED=7 npx vitest run test/client/live/random-faults.leases.full.test.ts
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { pause } from '../../../harness/servers/holdfast.ts';

@@ -1,4 +1,4 @@
-/** The contract of `Listener`. vitest.config.ts runs it with both implementations. */
+/** The contract of `Listener`. CI runs it with both implementations. */
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';

@@ -68,7 +68,7 @@ const RACING_DEPOSITS = `
 /** Joins the guide's classes and statements. */
 function programOf(guide: string): string {
   const blocks = [...guide.matchAll(/^```java\n(.*?)^```/gms)].map(([, code]) => code);
-  // The election runs until SIGTERM, in recipes.clients.test.ts.
+  // The election runs until SIGTERM, in recipes.clients.serial.full.test.ts.
   const examples = blocks.filter((code) => !code.includes('.campaign('));
   const classes = examples.filter((code) => /^class /m.test(code)).join('');
   const statements = examples.filter((code) => !/^class /m.test(code)).map((code) => `{${code}}`);

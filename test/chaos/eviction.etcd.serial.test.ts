@@ -1,7 +1,7 @@
 /**
  * Evictions between real processes with the default failure timeout, also of the previous release.
  * The log shows that an eviction ended
- * the terms, so no test measures time. fencing.etcd.test.ts has the faults that only a lease can end.
+ * the terms, so no test measures time. fencing.etcd.leases.test.ts has the faults that only a lease can end.
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { openEtcdStore } from '../../src/storage/etcd/store.ts';

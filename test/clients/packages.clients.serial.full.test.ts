@@ -75,7 +75,7 @@ describe.skipIf(pythonMissing).concurrent('Python', () => {
     await python('pip', 'install', '--quiet', ...offline, '--target', site, PYTHON_CLIENT);
     await readFile(join(site, 'holdfast/py.typed'));
     const outputOf = async (page: string, last = ''): Promise<string> => {
-      // The election runs until SIGTERM, in recipes.clients.test.ts.
+      // The election runs until SIGTERM, in recipes.clients.serial.full.test.ts.
       const blocks = (await codeBlocks(page, 'python')).filter((code) => !code.includes('.campaign('));
       const program = [...blocks, last].join('\n');
       return run(folder.path, [PYTHON, '-c', program], { PYTHONPATH: site });

@@ -16,9 +16,10 @@ test.for(OTHER_NODES)('the API suites pass on Node %i', ALL_SUITES, async (major
     return skip(error.message);
   });
   const own = Object.entries(process.env).filter(([name]) => !name.startsWith('VITEST'));
-  const options = { cwd: ROOT, env: { ...Object.fromEntries(own), NO_COLOR: '1' }, maxBuffer: Infinity };
+  const env = { ...Object.fromEntries(own), NO_COLOR: '1', HOLDFAST_TEST_FRONT: 'node' };
+  const options = { cwd: ROOT, env, maxBuffer: Infinity };
   const { error, output } = await new Promise<{ error: Error | null; output: string }>((resolve) => {
-    execFile(node, [...VITEST, '--project', 'node-front'], options, (error, stdout, stderr) =>
+    execFile(node, [...VITEST, '.front.'], options, (error, stdout, stderr) =>
       resolve({ error, output: stdout + stderr }),
     );
   });
