@@ -7,7 +7,7 @@ export interface Abortable {
   aborted(): void;
 }
 
-export class AbortListener extends Set<Abortable> {
+class AbortListener extends Set<Abortable> {
   handleEvent(): void {
     for (const call of this) call.aborted();
   }

@@ -101,12 +101,20 @@ export class LockLostError extends HoldfastError {
   /** The name of the lock; empty for a session. */
   readonly lock: string;
   readonly reason: LossReason;
+  /** True if the work of `using` or `once` has returned. Its effects may stand, so check before you retry. */
+  readonly workReturned: boolean;
+  /** What that work has returned. Logging the error does not show it. */
+  declare readonly value: unknown;
 
-  constructor(lock: string, reason: LossReason, options?: ErrorOptions) {
+  constructor(lock: string, reason: LossReason, options: ErrorOptions & { value?: unknown } = {}) {
     const what = lock === '' ? 'session' : `lock ${quote(lock)}`;
-    super('lock_lost', `The ${what} is not held any more: ${reason.replace('_', ' ')}`, options);
+    const workReturned = 'value' in options;
+    const sequel = workReturned ? '. Its work has returned, so its effects may stand' : '';
+    super('lock_lost', `The ${what} is not held any more: ${reason.replace('_', ' ')}${sequel}`, options);
     this.lock = lock;
     this.reason = reason;
+    this.workReturned = workReturned;
+    Object.defineProperty(this, 'value', { value: options.value });
   }
 }
 

@@ -212,8 +212,8 @@ export class Holdfast extends Locks implements AsyncDisposable {
    * as it has succeeded. If it throws, loses the lock or dies, the next caller runs it. Firings of one name
    * don't overlap.
    *
-   * Work that returns after it has noticed the abort of `lock.signal` or `options.signal` has failed, because it
-   * may have stopped early. It has noticed if it has read the aborted signal, or if a listener ran.
+   * `lock.signal` aborts if the lock is lost or `options.signal` cancels the call. The work has then failed,
+   * whatever it returns. `close` lets it finish.
    *
    * If the success can't be recorded, the call rejects with the code `not_recorded`. Such a firing can run
    * again, like one whose process dies right after its work.
@@ -317,7 +317,7 @@ export class Holdfast extends Locks implements AsyncDisposable {
   /**
    * Aborts the signals of all held locks and sessions, gives their holders time to release them, and releases
    * those that are not in use. A lock that is still in use is renewed until its holder releases it, but it
-   * does not keep the process alive.
+   * does not keep the process alive. Running firings of `once` get no signal, and may finish.
    */
   close(options?: CloseOptions): Promise<void> {
     // When `close` is used as a listener, its argument is a signal name or an event.

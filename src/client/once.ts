@@ -1,12 +1,12 @@
 /** Runs one firing of a job once. The acquire names the firing, and the release carries its outcome. */
+import { offAbort, onAbort } from './aborts.ts';
 import { type AcquireOptions, FIRING } from './acquire-options.ts';
 import { badRequest, HoldfastError } from './errors.ts';
-import { watchAbort } from './interruption.ts';
 import { NAME_CHARACTERS_MAX, TTL_MS_MAX, TTL_MS_MIN } from './limits.ts';
 import type { HeldLock } from './locks/held-lock.ts';
 import type { Lock } from './locks/lock.ts';
 import type { Locks } from './locks/locks.ts';
-import { checkWork, isGenerator, lossOr, type Work } from './locks/using.ts';
+import { checkWork, isGenerator, lossOr, withValue, type Work } from './locks/using.ts';
 import { checkOptions, integerOf, textOf, wrong } from './options.ts';
 import { ENCODER } from './protocol/utf8.ts';
 
@@ -18,7 +18,10 @@ export interface OnceOptions extends Omit<AcquireOptions, 'mode' | 'limit' | 'pe
    * firing is among the job's last 100.
    */
   readonly keepMs?: number | undefined;
-  /** Cancels the wait. Work that notices its abort has failed, and the call rejects with the signal's reason. */
+  /**
+   * Cancels the call, which rejects with the signal's reason. Running work is told through `lock.signal`, keeps the
+   * lock until it returns, and has failed whatever it returns. To limit only the wait, use `waitMs`.
+   */
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -40,7 +43,7 @@ export async function once<T>(
   if (!lock) return { ran: false };
   try {
     const value = await runToEnd(work, lock as HeldLock, options.signal);
-    await recordSuccess(lock);
+    await recordSuccess(lock).catch((error: unknown) => Promise.reject(withValue(error, value)));
     return { ran: true, value };
   } finally {
     await lock[Symbol.asyncDispose]();
@@ -74,24 +77,22 @@ export function recordSuccess(lock: Lock): Promise<void> {
   return (lock as HeldLock).claim.succeed();
 }
 
-/** Rejects if the work has failed, or may have stopped early. */
+/** Rejects if the work has failed, or was told to stop. */
 async function runToEnd<T>(work: Work<T>, lock: HeldLock, cancel: AbortSignal | undefined): Promise<T> {
   const { claim } = lock;
-  const endLossWatch = watchAbort(lock.signal);
-  const endCancelWatch = cancel && watchAbort(cancel);
+  cancel?.throwIfAborted();
+  const cancelling = { aborted: () => claim.cancel(cancel!.reason) };
+  onAbort(cancel, cancelling);
   let value: T;
-  let sawLoss: boolean;
-  let sawCancel: boolean | undefined;
   try {
     value = await work(lock);
   } catch (error) {
     throw lossOr(error, lock);
   } finally {
-    sawLoss = endLossWatch() || claim.isLossNoticed;
-    sawCancel = endCancelWatch?.();
+    offAbort(cancel, cancelling);
   }
-  if (sawLoss || !claim.isInGrace) claim.throwIfOver();
-  if (sawCancel) throw cancel!.reason;
+  if (claim.leftMs() === 0) throw withValue(claim.error, value);
+  cancel?.throwIfAborted();
   if (isGenerator(value)) throw badRequest('the work of once has returned a generator, which has not run');
   return value;
 }

@@ -31,6 +31,40 @@ describe.each(Object.entries(TRANSPORTS))('over %s', (_, transport) => {
     expect(stage.machine.openHandles).toBe(0);
   });
 
+  test('a firing outlasts close and a reconnect, renews by hand, and leaves nothing open', async () => {
+    const stage = new Stage({ transport });
+    const { holdfast, service, world } = stage;
+    const firing = holdfast.once('lock', 'monday', { ttlMs: TTL_MS }, async (lock) => {
+      await world.pause(5 * TTL_MS);
+      await lock.renew({ metadata: { step: 2 } });
+      return lock.signal.aborted;
+    });
+    await stage.pass(1_000);
+    await settled(world, holdfast.close());
+    expect(stage.machine.warnings).toEqual([expect.stringContaining('"lock" is still running')]);
+    expect(await couldExit(stage, TTL_MS)).toBe(true);
+    stage.machine.reset();
+    await stage.pass(2 * TTL_MS);
+    expect(service.holderOf('lock')).toBeDefined();
+    expect(await settled(world, firing)).toEqual({ ran: true, value: false });
+    await stage.pass(1_000);
+    expect(stage.machine.openHandles).toBe(0);
+  });
+
+  test('a firing that is cut off after close is lost before its claim expires', async () => {
+    const stage = new Stage({ transport });
+    const firing = stage.holdfast.once('lock', 'monday', { ttlMs: TTL_MS }, async ({ signal }) => {
+      await new Promise((resolve) => signal.addEventListener('abort', resolve));
+      return stage.service.holderOf('lock') !== undefined;
+    });
+    await stage.pass(1_000);
+    await settled(stage.world, stage.holdfast.close());
+    stage.machine.cut(10 * TTL_MS);
+    expect(await stage.errorOf(firing)).toMatchObject({ reason: 'expired', value: true });
+    await stage.pass(1_000);
+    expect(stage.machine.openHandles).toBe(0);
+  });
+
   test.each(['works', 'is down', 'is silent'])('the process can exit while the server %s', async (state) => {
     const stage = new Stage({ transport });
     (await stage.acquire(TTL_MS)).assertHeld();

@@ -1,4 +1,5 @@
 /** `once` under fake timers, which must not share a file with clients of a real server. */
+import { inspect } from 'node:util';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { FakeService } from '../../src/client/testing/fake-service.ts';
 
@@ -23,46 +24,62 @@ test('a success is remembered for 24 hours, and while it is among the last 100',
   expect(await holdfast.once('weekly', 'first', {}, never)).toEqual({ ran: false });
 });
 
-/** Each gets a signal, and a function that aborts it. */
-type Steps = (signal: AbortSignal, abort: () => void) => unknown;
-const listener = (): void => {};
-const reactions: [what: string, isInterrupted: boolean, steps: Steps][] = [
-  ['ignores the signal', false, (_, abort) => abort()],
-  ['reads it only before the abort', false, (signal, abort) => signal.aborted || abort()],
-  [
-    'has stopped listening',
-    false,
-    (signal, abort) => {
-      signal.addEventListener('abort', listener);
-      signal.removeEventListener('abort', listener);
-      abort();
-    },
-  ],
-  ['reads the aborted signal', true, (signal, abort) => [abort(), signal.aborted]],
-  ['reads its reason', true, (signal, abort) => [abort(), signal.reason]],
-  ['listens', true, (signal, abort) => [signal.addEventListener('abort', listener, { once: true }), abort()]],
-  ['derives a signal', true, (signal, abort) => [AbortSignal.any([signal]), abort()]],
+type Reaction = (signal: AbortSignal) => unknown;
+const reactions: [what: string, react: Reaction][] = [
+  ['ignores its signal', () => {}],
+  ['reads its signal', (signal) => signal.aborted],
+  ['listens', (signal) => signal.addEventListener('abort', () => {})],
+  ['derives a signal', (signal) => AbortSignal.any([signal])],
 ];
 
-describe.each(['close', 'signal'])('at an abort by %s', (cause) => {
-  test.each(reactions)('work that %s is interrupted: %s', async (_, isInterrupted, steps) => {
+describe.each(reactions)('work that %s', (_, react) => {
+  test.each([
+    ['close', undefined],
+    ['cancel', { message: 'stopped' }],
+    ['leave', { reason: 'closed', workReturned: true, value: 7 }],
+    ['expire', { reason: 'expired', workReturned: true, value: 7 }],
+  ] as const)('has failed only if it was told to stop: %s', async (event, failure) => {
     const service = start();
     const [holdfast, stop] = [service.client(), new AbortController()];
-    const result = holdfast.once('report', 'monday', { signal: stop.signal }, (lock) =>
-      cause === 'close'
-        ? steps(lock.signal, () => void holdfast.close())
-        : steps(stop.signal, () => stop.abort({ reason: 'stopped' })),
-    );
-    const failure = { reason: cause === 'close' ? 'closed' : 'stopped' };
-    expect(await result.catch((error) => error)).toMatchObject(isInterrupted ? failure : { ran: true });
-    expect((await service.client().once('report', 'monday', {}, () => {})).ran).toBe(isInterrupted);
+    const events = {
+      close: () => void holdfast.close(),
+      cancel: () => stop.abort(new Error('stopped')),
+      leave: () => void holdfast.close({ release: false, graceMs: 60_000 }),
+      expire: () => service.expire('report'),
+    };
+    let signal: AbortSignal | undefined;
+    const result = holdfast.once('report', 'monday', { signal: stop.signal }, async (lock) => {
+      react((signal = lock.signal));
+      await events[event]();
+      react(signal);
+      return 7;
+    });
+    expect(await result.catch((error) => error)).toMatchObject(failure ?? { ran: true, value: 7 });
+    expect(signal!.aborted).toBe(failure !== undefined);
+    expect((await service.client().once('report', 'monday', {}, () => {})).ran).toBe(failure !== undefined);
   });
 });
 
-test('work that sees no time left after a close is interrupted', async () => {
+test('a signal that aborts after the call does not reach its lock', async () => {
+  const stop = new AbortController();
   const holdfast = start().client();
-  const result = holdfast.once('report', 'monday', {}, (lock) => [holdfast.close(), lock.remainingMs()]);
-  await expect(result).rejects.toMatchObject({ code: 'lock_lost', reason: 'closed' });
+  const { value } = await holdfast.once('report', 'monday', { signal: stop.signal }, (lock) => lock.signal);
+  stop.abort();
+  expect(value!.aborted).toBe(false);
+});
+
+test('a loss has the value of work that has returned, and not that of a nested call', async () => {
+  const service = start();
+  const holdfast = service.client();
+  const inner = () => holdfast.using('inner', {}, () => service.expire('inner').then(() => 'secret'));
+  const error = await holdfast.using('outer', {}, inner).catch((caught) => caught);
+  expect(error).toMatchObject({ code: 'lock_lost', lock: 'inner', workReturned: false, value: undefined });
+  expect(error.cause).toMatchObject({
+    workReturned: true,
+    value: 'secret',
+    message: expect.stringContaining('work has returned'),
+  });
+  expect(inspect(error)).not.toContain('secret');
 });
 
 test('a generator is rejected, because its body does not run', async () => {

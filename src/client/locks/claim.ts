@@ -30,9 +30,8 @@ export abstract class Claim implements Kept {
   readonly serial: number;
   readonly due: Entry<Kept> = new Entry(this);
   deadline = 0;
-  isInUse = false;
-  /** Whether the holder has learned of the loss in another way than by the signal. */
-  isLossNoticed = false;
+  readonly isFiring: boolean;
+  isInUse: boolean;
   /** How many calls of `using` are working under the lock. */
   users = 0;
   mayBeDowngraded = false;
@@ -49,13 +48,16 @@ export abstract class Claim implements Kept {
   #loss: LockLostError | undefined;
   #release: Promise<void> | undefined;
   #signal: AbortSignal | undefined;
+  /** Why the caller has cancelled the firing. */
+  #cancellation: unknown;
   #isDangerDue = false;
 
   constructor(keeper: Keeper, { name, token, params }: Call) {
     this.keeper = keeper;
     this.name = name;
     this.token = token;
-    this.#releaseParams = params.firing ? FAILED : PLAIN_PARAMS;
+    this.isInUse = this.isFiring = params.firing !== '';
+    this.#releaseParams = this.isFiring ? FAILED : PLAIN_PARAMS;
     this.serial = keeper.add(this);
   }
 
@@ -75,9 +77,13 @@ export abstract class Claim implements Kept {
     return this.#release !== undefined;
   }
 
+  get isLostToClose(): boolean {
+    return this.#reason === 'closed';
+  }
+
   /** Whether it was lost only to a `close`, which still renews it while its holder finishes. */
-  get isInGrace(): boolean {
-    return this.#reason === 'closed' && !this.#release && this.keeper.closing!.covers(this);
+  get #isInGrace(): boolean {
+    return this.isLostToClose && !this.#release && this.keeper.closing!.covers(this);
   }
 
   get isDetached(): boolean {
@@ -90,9 +96,22 @@ export abstract class Claim implements Kept {
     return this.#reason && (this.#loss ??= new LockLostError(name, this.#reason, cause && { cause }));
   }
 
+  /** Why a claim that is over is not held. */
+  get error(): LockLostError {
+    return this.loss ?? new LockLostError(this.name, this.isDetached ? 'detached' : 'released');
+  }
+
   get signal(): AbortSignal {
     this.isInUse = true;
-    return refresh((this.#signal ??= lossSignal(() => this.leftMs() === 0 && this.loss)));
+    return refresh(
+      (this.#signal ??= lossSignal(() => (this.leftMs() === 0 && this.loss) || this.#cancellation)),
+    );
+  }
+
+  /** Tells the work to stop. The claim goes on, so that the next holder does not start before it has. */
+  cancel(reason: unknown): void {
+    this.#cancellation = reason || true;
+    if (this.#signal) refresh(this.#signal);
   }
 
   /** Reads the clock, so it finds a loss even before the timer does. 0 if the claim is over. */
@@ -105,8 +124,7 @@ export abstract class Claim implements Kept {
   }
 
   throwIfOver(): void {
-    if (this.leftMs() > 0) return;
-    throw this.loss ?? new LockLostError(this.name, this.isDetached ? 'detached' : 'released');
+    if (this.leftMs() === 0) throw this.error;
   }
 
   /** Sends a request about the claim. Rejects if it fails, or if the claim is lost meanwhile. */
@@ -117,7 +135,6 @@ export abstract class Claim implements Kept {
     );
     if (error && isGone(error.code)) this.lose(error.code);
     this.leftMs();
-    if (this.loss) this.isLossNoticed = true;
     if (this.loss ?? error) throw this.loss ?? error;
   }
 
@@ -132,15 +149,14 @@ export abstract class Claim implements Kept {
     if (this.#release) return this.#release;
     const { keeper } = this;
     const now = keeper.host.now();
-    const isRecord = keepMs > 0 || this.#releaseParams === SUCCEEDED;
-    if (this.leftMs(now) === 0 && !(isRecord && this.isInGrace)) return this.#releaseLost();
+    if (this.leftMs(now) === 0 && !(keepMs > 0 && this.#isInGrace)) return this.#releaseLost();
     const call = new Releasing(this, keepMs > 0 ? Op.renew : this.releaseOp, now + timeoutMs);
     const wasOver = this.isOver;
     call.ttlMs = keepMs;
     if (keepMs === 0) call.params = this.#releaseParams;
     call.wasAcquireSentOnce = keepMs === 0 && this.wasAcquireSentOnce;
     this.#release = call.result;
-    if (isRecord) {
+    if (keepMs > 0 || this.isFiring) {
       const settled = (): void => {
         keeper.recording.delete(this);
         keeper.closing?.ended(this.token);
@@ -155,7 +171,7 @@ export abstract class Claim implements Kept {
 
   /** Releases a firing's claim with a success. It tries for as long as the claim would outlast an outage. */
   async succeed(): Promise<void> {
-    if (!this.isInGrace) this.throwIfOver();
+    this.throwIfOver();
     this.#releaseParams = SUCCEEDED;
     await this.release(0, Math.max(this.keeper.timeoutMs, this.renewer.trustedTtlMs)).catch(
       (cause: Error) => {
@@ -184,6 +200,7 @@ export abstract class Claim implements Kept {
   detach(): void {
     this.#release = DETACHED;
     this.#end();
+    this.keeper.closing?.ended(this.token);
   }
 
   /** Emits `danger`. */
@@ -196,7 +213,6 @@ export abstract class Claim implements Kept {
   notify(): void {
     const isDangerDue = this.#isDangerDue && !this.#release;
     this.#isDangerDue = false;
-    if (isDangerDue && this.#reason) this.isLossNoticed = true;
     if (isDangerDue) this.events!.dispatchEvent(new Event('danger'));
     if (this.#signal) refresh(this.#signal);
   }

@@ -4,10 +4,11 @@
  *   calls fail, signals abort ─► grace: holders release or keep ─► unused locks are released, `close` returns
  *     ─► locks in use are renewed until their holders release them ─► disconnected
  *
+ * A running firing is awaited like any lock in use, but it is not lost: it renews itself as before.
  * After the grace period, nothing here keeps the process alive.
  */
 import { Multimap } from '../collections/multimap.ts';
-import type { LossReason } from '../errors.ts';
+import { type LossReason, quote } from '../errors.ts';
 import type { Host } from '../transport/host.ts';
 import { GRACE_MS, TTL_MS } from '../limits.ts';
 import { BackgroundCall, type Call, FinalCall } from '../transport/call.ts';
@@ -16,11 +17,11 @@ import type { Connections } from '../transport/connection.ts';
 export interface CloseOptions {
   /**
    * If false, locks and sessions that their holders don't release within the grace period expire with their
-   * TTL, even if they are in use. Default true.
+   * TTL, even if they are in use. Running firings are then lost too. Default true.
    */
   readonly release?: boolean | undefined;
   /**
-   * How long `close` waits for holders to stop their work and release, after their signals have aborted:
+   * How long `close` waits for firings to finish, and for other holders to stop their work and release:
    * 0–86,400,000 ms. By default it waits 2,000 ms, and only for locks that are in use: those inside `using` or
    * `once`, and those whose holder has ever checked for a loss. With `release: false` the default is 0.
    */
@@ -35,6 +36,8 @@ export interface Closable {
   readonly renewer: Closable & Readonly<{ renewOp: number; renewsItself: boolean; trustedTtlMs: number }>;
   /** Whether work runs under the lock in `using`, or its holder has ever checked for a loss. */
   readonly isInUse: boolean;
+  readonly isFiring: boolean;
+  readonly isLostToClose: boolean;
   readonly isReleased: boolean;
   /** Whether the end of its session is as good as a release. */
   readonly needsNoRelease?: boolean;
@@ -57,8 +60,8 @@ export class Closing {
   #stopRenewing: (() => void) | undefined;
 
   /**
-   * The caller must signal the loss of `held` in the same turn.
-   * @param recording the claims whose keep or success is on its way to the service
+   * The caller must signal the losses among `held` in the same turn.
+   * @param recording the claims whose keep or outcome is on its way to the service
    */
   constructor(
     host: Host,
@@ -111,6 +114,8 @@ export class Closing {
     // Work may watch only its session's signal.
     awaitOnly(({ isInUse, renewer }) => isInUse || (renewer.isInUse && !renewer.isReleased));
     this.isGraceOver = true;
+    for (const { name, isFiring, isLostToClose, isReleased } of held)
+      if (isFiring && !isLostToClose && !isReleased) this.#host.warn?.(stillRunning(name));
     if (release === false) for (const renewer of this.#awaited.keys()) this.#drop(renewer);
     else for (const lock of held) if (this.#isLeftOver(lock)) void lock.release();
     if (this.#awaited.size === 0) return this.#connection.finish();
@@ -154,7 +159,7 @@ export class Closing {
     this.#stopRenewing?.();
     const renewed = this.#awaited
       .keys()
-      .filter(({ renewsItself, isReleased }) => renewsItself && !isReleased);
+      .filter(({ isLostToClose, renewsItself, isReleased }) => isLostToClose && renewsItself && !isReleased);
     const ttlMs = renewed.reduce((least, renewer) => Math.min(least, renewer.trustedTtlMs), TTL_MS);
     const giveUpAt = this.#host.now() + ttlMs;
     const calls = renewed.map((renewer): Call => {
@@ -172,4 +177,8 @@ export class Closing {
       for (const call of calls) this.#connection.forget(call);
     };
   }
+}
+
+function stillRunning(job: string): string {
+  return `The client has closed while the job ${quote(job)} is still running. If the process exits first, its firing can run again.`;
 }

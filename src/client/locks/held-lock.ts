@@ -32,9 +32,7 @@ export class HeldLock implements Lock {
 
   remainingMs(): number {
     this.#claim.isInUse = true;
-    const leftMs = this.#claim.leftMs();
-    if (leftMs === 0) this.#claim.isLossNoticed = true;
-    return leftMs;
+    return this.#claim.leftMs();
   }
 
   assertHeld(): void {

@@ -49,7 +49,7 @@ export class Keeper implements ConnectionEvents {
   /** Whether the transport delivers events. */
   hasEvents = false;
   closing: Closing | undefined;
-  /** The released claims whose keep or success has no response yet. Nothing makes up for its failure. */
+  /** The released claims whose keep or outcome has no response yet. Nothing makes up for its failure. */
   readonly recording = new Set<Closable>();
   /** `@eu-west:`, or empty. */
   readonly #prefix: string;
@@ -73,7 +73,7 @@ export class Keeper implements ConnectionEvents {
   }
 
   isNeeded(): boolean {
-    return this.byToken.size > 0;
+    return this.byToken.size > 0 && !this.closing?.isGraceOver;
   }
 
   /** Returns the claim's serial number. */
@@ -139,7 +139,7 @@ export class Keeper implements ConnectionEvents {
     for (const claim of this.byToken.get(token)) (reason === 'forced' ? claim : claim.renewer).lose(reason);
   }
 
-  /** Ends all locks, and then the connection. */
+  /** Ends all locks, and then the connection. A running firing goes on, unless its lock is left to expire. */
   close(options: CloseOptions): Promise<void> {
     if (this.closing) return this.closing.done;
     // Sessions come last, so that their locks are lost as `closed` too.
@@ -147,7 +147,7 @@ export class Keeper implements ConnectionEvents {
     // Set before any listener runs, because it may call the client again.
     this.closing = new Closing(this.host, this.connection, held, this.recording, options);
     this.connection.beginClosing();
-    for (const claim of held) claim.lose('closed');
+    for (const claim of held) if (!claim.isFiring || options.release === false) claim.lose('closed');
     this.#arm();
     this.notify();
     return this.closing.done;
@@ -159,6 +159,7 @@ export class Keeper implements ConnectionEvents {
     this.#timer?.cancel();
     this.#timerAt = first ? Math.min(now + CLOCK_CHECK_MS, first.key) : Infinity;
     this.#timer = first && this.host.after(this.#timerAt - now, () => this.#act());
+    if (this.closing) this.#timer?.unref?.();
   }
 
   #act(): void {

@@ -57,7 +57,8 @@ export interface Lock extends AsyncDisposable {
   /**
    * Aborts when the lock can't be trusted any more, before the service gives it to
    * another client. Its `reason` is a `LockLostError`. Pass the signal to the work that
-   * needs the lock. `release` and `detach` do not abort it.
+   * needs the lock. `release` and `detach` do not abort it. In `once`, it also aborts with
+   * the call's `signal`, and has its reason.
    */
   readonly signal: AbortSignal;
   /** Milliseconds for which the lock can be trusted if no renewal succeeds. 0 if it is not held. */

@@ -79,8 +79,8 @@ export class Locks {
   /**
    * Acquires the lock, calls `work` with it, releases it, and returns the result of
    * `work`. If the lock was lost meanwhile, the call rejects with a `LockLostError`
-   * after `work` has ended, whatever `work` returned. So `work` should listen to
-   * `lock.signal`.
+   * after `work` has ended, which has the `value` if `work` has returned. So `work`
+   * should listen to `lock.signal`.
    */
   async using<T>(name: string, options: UsingOptions, work: Work<T>): Promise<T> {
     checkWork('the third argument of using', work);

@@ -3,16 +3,13 @@
  * it may have been given only the signal.
  */
 
-/** Reading this property checks for a loss, but does not count as the holder's read (interruption.ts). */
-const CHECK = Symbol();
-
 /** The signal calls `lossOf` before it reports its state, and aborts with the result if there is one. */
 export function lossSignal(lossOf: () => unknown): AbortSignal {
   const aborter = new AbortController();
   const { signal } = aborter;
   const native: object = Object.getPrototypeOf(signal);
   let isLost = false;
-  for (const key of ['aborted', 'reason', 'throwIfAborted', CHECK]) {
+  for (const key of ['aborted', 'reason', 'throwIfAborted']) {
     const get = (): unknown => {
       const loss = isLost || lossOf();
       if (loss && !isLost) {
@@ -22,7 +19,7 @@ export function lossSignal(lossOf: () => unknown): AbortSignal {
       }
       return Reflect.get(native, key, signal);
     };
-    Object.defineProperty(signal, key, { get, configurable: true });
+    Object.defineProperty(signal, key, { get });
   }
   return signal;
 }
@@ -30,6 +27,6 @@ export function lossSignal(lossOf: () => unknown): AbortSignal {
 /** Aborts a loss signal if its lock is lost. */
 export function refresh(signal: AbortSignal): AbortSignal {
   // A minifier may remove a plain read.
-  Reflect.get(signal, CHECK);
+  Reflect.get(signal, 'aborted');
   return signal;
 }

@@ -9,7 +9,7 @@ import { errorOf, HoldfastError, type LossReason, quote } from '../errors.ts';
 import { GRID, JITTER, TICK_MS } from '../limits.ts';
 import * as Op from '../protocol/ops.ts';
 import type { OpResponse } from '../protocol/response.ts';
-import { Call, PLAIN_PARAMS } from '../transport/call.ts';
+import { Call, FinalCall, PLAIN_PARAMS } from '../transport/call.ts';
 import { deadlineOf } from './deadline.ts';
 import { Claim, isGone } from './claim.ts';
 import type { Keeper } from './keeper.ts';
@@ -52,7 +52,6 @@ export class RenewingClaim extends Claim {
       this.expectTtl(ttlMs);
     }
     const error = await new Promise((done) => this.#send(ttlMs, metadata, done));
-    if (this.loss) this.isLossNoticed = true;
     if (this.loss ?? error) throw this.loss ?? error;
   }
 
@@ -148,7 +147,8 @@ export class RenewingClaim extends Claim {
     const { connection, host, pendingTtls, timeoutMs } = this.keeper;
     // A renewal on which the claim depends is tried until the deadline.
     const giveUpAt = Math.min(this.deadline, done && this.renewsItself ? host.now() + timeoutMs : Infinity);
-    const call = (this.#latest = new Call(this.renewOp, this.name, this.token, giveUpAt));
+    const Renewal = this.isFiring ? FinalCall : Call;
+    const call = (this.#latest = new Renewal(this.renewOp, this.name, this.token, giveUpAt));
     const ended = (error: HoldfastError | undefined, response?: OpResponse): void => {
       this.#ttlChanges?.delete(call);
       pendingTtls.settle(call, response?.status);

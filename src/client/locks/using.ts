@@ -15,8 +15,7 @@ import { BoundClaim } from './session-claim.ts';
 export interface UsingOptions extends AcquireOptions {
   /**
    * After `work` has succeeded, leaves the lock held for this long, so that nobody repeats the work:
-   * 1,000–86,400,000 ms. After a failure the lock is released at once. Work that returns during the grace
-   * period of `close` has succeeded too, so it must throw if it stops early. Default 0.
+   * 1,000–86,400,000 ms. After a failure or a loss, also by `close`, it is released at once. Default 0.
    */
   readonly keepMs?: number | undefined;
   /**
@@ -122,32 +121,49 @@ function checkNested({ lock, options: outer }: Use, options: AcquireOptions): vo
 
 async function run<T>(use: Use, keepMs: number, work: Work<T>): Promise<T> {
   const { lock } = use;
-  let hasSucceeded = false;
   lock.claim.isInUse = true;
   lock.claim.users++;
+  let value: T;
   try {
-    const result = await work(lock);
-    if (!lock.claim.isDetached && !(keepMs > 0 && lock.claim.isInGrace)) lock.assertHeld();
-    use.keepMs = Math.max(use.keepMs, keepMs);
-    hasSucceeded = true;
-    return result;
+    value = await work(lock);
   } catch (error) {
-    throw lossOr(error, lock);
-  } finally {
-    if (--lock.claim.users === 0) await end(use, hasSucceeded);
+    const failure = lossOr(error, lock);
+    if (--lock.claim.users === 0) await end(use).catch(() => undefined);
+    throw failure;
   }
+  const isHeld = lock.claim.isDetached || lock.remainingMs() > 0;
+  const loss = isHeld ? undefined : withValue(lock.claim.error, value);
+  if (isHeld) use.keepMs = Math.max(use.keepMs, keepMs);
+  if (--lock.claim.users === 0) {
+    await end(use).catch((error: unknown) => {
+      throw loss ?? withValue(error, value);
+    });
+  }
+  if (loss) throw loss;
+  return value;
 }
 
 /** Work may have failed because its lock was lost. The loss is then the error, and the failure its cause. @internal */
 export function lossOr(failure: unknown, lock: HeldLock): unknown {
+  if (failure instanceof LockLostError) {
+    // It was a nested call's work that returned, not this one.
+    const { lock: name, reason, workReturned } = failure;
+    return workReturned ? new LockLostError(name, reason, { cause: failure }) : failure;
+  }
   const loss = lock.remainingMs() === 0 && lock.claim.loss;
-  if (!loss || failure instanceof LockLostError) return failure;
-  return new LockLostError(lock.name, loss.reason, { cause: failure });
+  return loss ? new LockLostError(lock.name, loss.reason, { cause: failure }) : failure;
+}
+
+/** Adds what the work has returned to a loss. Other errors stay as they are. @internal */
+export function withValue(error: unknown, value: unknown): unknown {
+  if (!(error instanceof LockLostError)) return error;
+  return new LockLostError(error.lock, error.reason, {
+    ...('cause' in error && { cause: error.cause }),
+    value,
+  });
 }
 
 /** A failed release only delays the next holder. A failed keep lets the work run again, so it is reported. */
-function end({ lock, keepMs }: Use, hasSucceeded: boolean): Promise<void> {
-  if (keepMs === 0) return lock[Symbol.asyncDispose]();
-  const kept = lock.release({ keepMs });
-  return hasSucceeded ? kept : kept.catch(() => undefined);
+function end({ lock, keepMs }: Use): Promise<void> {
+  return keepMs === 0 ? lock[Symbol.asyncDispose]() : lock.release({ keepMs });
 }

@@ -51,17 +51,21 @@ describe.concurrent('the wait of holdfast run', () => {
   });
 
   it.for([
-    ['SIGTERM', 'failed'],
-    ['SIGINT', 'failed'],
-    ['SIGUSR1', 'succeeded'],
-  ] as const)('--once records a command that exits with 0 after %s as %s', async ([signal, outcome]) => {
+    ['SIGTERM', 143],
+    ['SIGINT', 130],
+    ['SIGUSR1', 0],
+  ] as const)('--once and --keep turn exit code 0 after %s into %i', async ([signal, code]) => {
     const script = 'trap "exit 0" TERM INT USR1; echo ready; while :; do sleep 0.1; done';
-    const job = start(signal, '--once', 'monday', '--', 'sh', '-c', script);
-    await job.waitForOutput(/ready/);
-    job.signal(signal);
-    expect(await job.exited).toMatchObject({ code: 0 });
-    expect(await firingsOf(signal)).toMatchObject([{ outcome }]);
-    expect(job.stderr.includes('the firing has failed')).toBe(outcome === 'failed');
+    const firing = start(signal, '--once', 'monday', '--', 'sh', '-c', script);
+    const kept = start(`${signal}-kept`, '--keep', '1h', '--', 'sh', '-c', script);
+    for (const job of [firing, kept]) {
+      await job.waitForOutput(/ready/);
+      job.signal(signal);
+      expect(await job.exited).toMatchObject({ code });
+      expect(job.stderr.includes(`the command got ${signal}`)).toBe(code !== 0);
+    }
+    expect(await firingsOf(signal)).toMatchObject([{ outcome: code === 0 ? 'succeeded' : 'failed' }]);
+    expect((await live.client().get(`${signal}-kept`)).held).toBe(code === 0);
   });
 
   it.for([

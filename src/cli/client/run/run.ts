@@ -14,7 +14,7 @@ import { type Holdfast, type Lock, LockLostError } from '../../../client/index.t
 import { recordSuccess } from '../../../client/once.ts';
 import { Command } from './command.ts';
 import type { Selection } from './descendants.ts';
-import type { Ending } from '../ending.ts';
+import { type Ending, killedBy } from '../ending.ts';
 import { Guarding } from './guarding.ts';
 import { type Inheritance, readInheritance } from './inheritance.ts';
 import { Notices } from './notices.ts';
@@ -57,8 +57,9 @@ export async function run(name: string, words: readonly string[], flags: RunFlag
   const command = new Command(inheritance);
   const signals = new Signals(inheritance);
   let ending: Ending = { exitCode: 0 };
+  let lock: Lock | undefined;
   try {
-    const lock = await awaitTurn(client, name, flags, signals.withdrawn, say);
+    lock = await awaitTurn(client, name, flags, signals.withdrawn, say);
     await Promise.all([signals.ready(), command.ready]);
     // The signal may have arrived together with the grant.
     signals.withdrawn.throwIfAborted();
@@ -74,6 +75,8 @@ export async function run(name: string, words: readonly string[], flags: RunFlag
       await notices.written;
       throw explained(error, flags.conflictExitCode);
     }
+    // Closing would take a firing's lock for work that is still running.
+    void lock?.[Symbol.asyncDispose]();
     await leaveQueue(client);
     ending = await signals.withdrawal;
   }
@@ -117,7 +120,7 @@ class Holding {
   async run(): Promise<Ending> {
     const { signals, inheritance } = this.job;
     const { lostExitCode } = this.flags;
-    const { ending, wasStopped, survivors } = await this.runCommand();
+    const { ending, stoppedBy, survivors } = await this.runCommand();
     const isLost = this.isLost;
     await this.guarding.stop();
     if (ending?.problem) this.say(`${printable(String(inheritance.words[0]))} ${ending.problem}`);
@@ -128,34 +131,37 @@ class Holding {
       return { exitCode: lostExitCode };
     }
     if (unkillable) this.say(unkillable);
-    const wasHeld = await (ending.exitCode === 0 ? this.finishSuccess(wasStopped) : this.release());
+    const { keep, once } = this.flags;
+    if (ending.exitCode === 0 && stoppedBy && (once ?? keep) !== undefined) {
+      const sequel = once === undefined ? 'the lock is not kept' : 'the firing has failed and can run again';
+      this.say(`the command got ${stoppedBy}, so ${sequel}`);
+      return { exitCode: (await this.release()) ? killedBy(stoppedBy).exitCode : lostExitCode };
+    }
+    const wasHeld = await (ending.exitCode === 0 ? this.finishSuccess() : this.release());
     return wasHeld ? signals.endingAfter(ending) : { exitCode: lostExitCode };
   }
 
   /** Returns false if the lock turns out to have been lost. */
-  private async finishSuccess(wasStopped = false): Promise<boolean> {
+  private finishSuccess(): Promise<boolean> {
     const { keep, once } = this.flags;
-    if (once !== undefined && wasStopped) {
-      this.say('the command got a signal to stop, so the firing has failed and can run again');
-      return this.release();
-    }
-    if (once !== undefined) {
-      await this.recordSuccess();
-      return true;
-    }
+    if (once !== undefined) return this.recordSuccess();
     if (keep === undefined) return this.release();
     return this.finish(() => this.lock.renew({ ttlMs: keep }), `kept for ${showDuration(keep)}`);
   }
 
   /** In an outage the record is tried for a whole TTL, which a signal cuts short. */
-  private async recordSuccess(): Promise<void> {
+  private async recordSuccess(): Promise<boolean> {
     const problem = await Promise.race([
-      recordSuccess(this.lock).catch((error: Error) => error.message),
+      recordSuccess(this.lock).catch((error: Error) => error),
       aborted(this.job.signals.withdrawn, this).then(() =>
-        pause(RELEASE_MS, 'the command has succeeded, but may run again, because that was not recorded'),
+        pause(
+          RELEASE_MS,
+          new Error('the command has succeeded, but may run again, because that was not recorded'),
+        ),
       ),
     ]);
-    if (problem) this.say(printable(problem));
+    if (problem) this.say(printable(problem.message));
+    return !(problem instanceof LockLostError);
   }
 
   private release(): Promise<boolean> {
@@ -169,7 +175,11 @@ class Holding {
   }
 
   /** `ending` is absent if the lock was lost before the command started. */
-  private async runCommand(): Promise<{ ending?: Ending; wasStopped?: boolean; survivors: number[] }> {
+  private async runCommand(): Promise<{
+    ending?: Ending;
+    stoppedBy?: NodeJS.Signals | undefined;
+    survivors: number[];
+  }> {
     if (this.isLost) return { survivors: [] };
     const { command, signals } = this.job;
     const { name, fencingToken, signal } = this.lock;
@@ -188,7 +198,7 @@ class Holding {
     signals.passTo(undefined);
     // A signal to the whole group may be handled just after the exit that it has caused.
     await nextTurn();
-    return { ending, wasStopped: signals.hasEndingSignal, survivors: await this.endLeftovers(pid) };
+    return { ending, stoppedBy: signals.endingSignal, survivors: await this.endLeftovers(pid) };
   }
 
   /** Ends what the command has left running. Returns the pids of processes that can't be killed. */

@@ -44,8 +44,8 @@ export class Signals {
   private jobChanges = 0;
   /** How this process must exit, if a signal arrived while no command was running. */
   withdrawal: Promise<Ending> | undefined;
-  /** Whether a terminating signal has arrived. Even exit code 0 may then mean that the command stopped early. */
-  hasEndingSignal = false;
+  /** The first terminating signal, if one has arrived. Even exit code 0 may then mean that the command stopped early. */
+  endingSignal: NodeJS.Signals | undefined;
 
   constructor({ descriptors, ignoredSignals }: Inheritance) {
     this.ignored = ignoredSignals;
@@ -114,7 +114,7 @@ export class Signals {
     this.received.add(signal);
     const wasForGroup = this.witness.hasReceived(signal, this.command === undefined ? 0 : SUPERVISOR_MS);
     const isEnding = ENDING.includes(signal) && !this.ignored.includes(constants.signals[signal]);
-    this.hasEndingSignal ||= isEnding;
+    if (isEnding) this.endingSignal ??= signal;
     if (this.command !== undefined) void wasForGroup.then((was) => this.forward(signal, was));
     else if (this.kept !== undefined) this.kept.push(signal);
     else if (isEnding) {

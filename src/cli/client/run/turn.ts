@@ -1,6 +1,6 @@
 /** Waits until it is the turn of `holdfast run`, and says whom it waits for. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { type Holdfast, type Lock, UnavailableError } from '../../../client/index.ts';
+import { type Holdfast, HoldfastError, type Lock, UnavailableError } from '../../../client/index.ts';
 import { acquireFiring } from '../../../client/once.ts';
 import { defaultOwner, modeOf } from '../service.ts';
 import { quoted } from '../text.ts';
@@ -22,6 +22,8 @@ export type Say = (message: string) => void;
 
 /** After the lock is lost, it is not granted again for this long, which leaves time to kill the command. */
 const LOCK_DELAY_MS = 500;
+/** How long `--once` waits for a first response. Nobody is there to start it again, so it outlasts a restart. */
+const FIRST_RESPONSE_MS = 60_000;
 
 /** Returns undefined if another caller has run the firing. */
 export async function awaitTurn(
@@ -38,22 +40,40 @@ export async function awaitTurn(
   const signal = AbortSignal.any([withdrawn, ended.signal]);
   try {
     if (once !== undefined) {
+      if (wait === undefined) void abortIfUnreachable(client, name, FIRST_RESPONSE_MS, ended);
       const acquiring = acquireFiring(client, name, once, { ...options, waitMs: wait, keepMs: keep, signal });
       // Cron mails any output, and standing by is the normal case there.
       if (process.stderr.isTTY && wait !== 0) void announceWait(client, name, signal, say);
       return await acquiring;
     }
     const waitMs = wait ?? (keep === undefined ? Infinity : 0);
-    // Without a limit of its own, the wait would hide a wrong address for ever.
-    if (waitMs === Infinity) {
-      client.get(name).catch((error: unknown) => error instanceof UnavailableError && ended.abort(error));
-    }
+    if (waitMs === Infinity) void abortIfUnreachable(client, name, 0, ended);
     const acquiring = client.acquire(name, { ...options, waitMs, mode, limit, permits, signal });
     if (waitMs > 0) void announceWait(client, name, signal, say);
     return await acquiring;
   } finally {
     ended.abort();
   }
+}
+
+/** A wait without a limit would hide a wrong address for ever. This tries for at least one timeout of the client. */
+async function abortIfUnreachable(
+  client: Holdfast,
+  name: string,
+  patienceMs: number,
+  wait: AbortController,
+): Promise<void> {
+  const giveUpAt = performance.now() + patienceMs;
+  while (!wait.signal.aborted) {
+    const result = await client.get(name).catch((error: unknown) => error);
+    if (!(result instanceof UnavailableError) || isRejection(result.cause)) return;
+    if (performance.now() >= giveUpAt) wait.abort(result);
+  }
+}
+
+/** Whether a server has responded with this error, for example because a shard is down. */
+function isRejection(error: unknown): boolean {
+  return error instanceof HoldfastError && !(error instanceof UnavailableError);
 }
 
 /** A holder alone is no reason to wait, because the lock may be shared. The queue is. */

@@ -49,18 +49,18 @@ describe.concurrent.each([
     await untilQueued(holdfast, name, 0);
   });
 
-  test('work that finishes during close is not repeated', async () => {
+  test('close lets a firing finish, but a block with a keep fails and is not kept', async () => {
     const [holdfast, other] = [client(), client()];
     const [firing, kept] = [named('closing'), named('kept')];
     const work = vi.fn(untilClosed);
-    const keeping = holdfast.using(kept, { keepMs: 600_000 }, work);
+    const keeping = holdfast.using(kept, { keepMs: 600_000 }, work).catch((error) => error);
     await until(() => work.mock.calls.length === 1, EVENTUALLY);
     const result = await holdfast.once(firing, 'monday', {}, () => {
       void holdfast.close({ graceMs: 600_000 });
       return keeping;
     });
-    expect(result).toEqual({ ran: true, value: 'finished' });
+    expect(result).toMatchObject({ ran: true, value: { reason: 'closed', value: 'finished' } });
     expect(await other.once(firing, 'monday', {}, never)).toEqual({ ran: false });
-    expect((await other.get(kept)).holders[0].expiresInMs).toBeGreaterThan(300_000);
+    await until(async () => !(await other.get(kept)).held, EVENTUALLY);
   });
 });
