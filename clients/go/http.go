@@ -211,7 +211,8 @@ func (c *connection) sendHTTP(ctx context.Context, k *httpCall, socketURL string
 	if k.forced == "" {
 		return a.read(ctx, "/v1/locks?"+k.query.Encode(), func(r *httpResult) bool { return r.Locks != nil })
 	}
-	path := "/v1/locks/" + url.PathEscape(k.forced)
+	// PathEscape leaves a + bare, which the server rejects.
+	path := "/v1/locks/" + strings.ReplaceAll(url.PathEscape(k.forced), "+", "%2B")
 	if route := socketURL + " " + ip.String(); k.probed != route {
 		if failure := a.probe(ctx, path); failure != nil {
 			return nil, failure

@@ -19,6 +19,7 @@ import type { HttpRequest, HttpResponse } from '../listeners/listener.ts';
 import { countMessage } from '../listeners/turn.ts';
 import { type ActivityContext, submitActivity, submitActivityHistory } from './handlers/activity.ts';
 import { type AuthenticationContext, authenticate } from './authenticate.ts';
+import { hasBarePlus, mayNameClaim, rejectBarePlus } from './bare-plus.ts';
 import { ClusterHistory } from './cluster-history.ts';
 import { Exchange, type ExchangeContext, UNKNOWN_ORIGIN } from './exchange.ts';
 import { submitBatch } from './handlers/batch.ts';
@@ -79,14 +80,6 @@ const UNKNOWN_PATH = 'There is no such path. /openapi.json lists all paths.';
 const NAME_WITH_SLASH =
   'There is no such path. If the lock has a / in its name, write it as %2F: /v1/locks/a%2Fb is the lock a/b. ' +
   'If you already did, a proxy between you and the service decoded it.';
-/** Some of these clients write a space in a path as `+`, which would name another lock. */
-const GENERATED_CLIENT = 'OpenAPI-Generator/';
-const AMBIGUOUS_PLUS = {
-  pointer: 'path/name',
-  detail:
-    'a + from a generated client may stand for a space. Send the name in the body: ' +
-    'use the operations acquire, renew, release and runBatch',
-};
 
 export class Http {
   private readonly settings: HttpSettings;
@@ -230,8 +223,6 @@ export class Http {
   ): void {
     const { path, method } = exchange;
     if (endpoint === undefined) return exchange.fault('not_found', unknownPathDetail(path));
-    if (path.includes('+') && request.getHeader('user-agent').startsWith(GENERATED_CLIENT))
-      return exchange.malformed([AMBIGUOUS_PLUS]);
     const handler = endpoint.handlers.get(method);
     if (handler !== undefined) return handler(exchange, request);
     const { allow } = endpoint;
@@ -347,7 +338,7 @@ export class Http {
   /** The query must have been read, because its problems are reported first. */
   private readNameAndSubmit(exchange: Exchange, request: OneRequest): void {
     if (exchange.problems.length > 0) return exchange.malformed();
-    request.name = nameOf(exchange);
+    request.name = mayNameClaim(request.kind) ? decodedNameOf(exchange) : nameOf(exchange);
     if (request.name !== undefined) this.readBodyAndSubmit(exchange, request);
   }
 
@@ -434,11 +425,18 @@ function plain(handler: (exchange: Exchange) => void): Handler {
   };
 }
 
+/** Like `decodedNameOf`, but also rejects a bare `+`. */
+function nameOf(exchange: Exchange): Buffer | string | undefined {
+  if (!hasBarePlus(exchange)) return decodedNameOf(exchange);
+  rejectBarePlus(exchange);
+  return undefined;
+}
+
 /**
  * Returns the lock name in the path: a string if it is printable ASCII without escapes, otherwise bytes.
  * If the percent-encoding is invalid, sends the error and returns undefined.
  */
-function nameOf(exchange: Exchange): Buffer | string | undefined {
+function decodedNameOf(exchange: Exchange): Buffer | string | undefined {
   const { path } = exchange;
   const start = path.indexOf('/', '/v1/'.length) + 1;
   const slash = path.indexOf('/', start);

@@ -73,11 +73,34 @@ describe('one lock', () => {
     expectProblem(await call('POST', '/v1/renew', own), 'not_held');
   });
 
-  test('a + in the path of a generated client is rejected, because it may stand for a space', async () => {
-    const generated = { 'user-agent': 'OpenAPI-Generator/1.0.0/ruby' };
-    const reply = await call('POST', '/v1/locks/my+job', {}, generated);
+  test.each([
+    ['POST', 'locks/my+job', {}],
+    ['POST', 'locks/my+job', { lockToken: TOKEN }],
+    ['GET', 'locks/my+job', undefined],
+    ['GET', 'locks/my+job/history', undefined],
+    ['POST', 'locks/my+job/verify', { fencingToken: 1 }],
+    ['DELETE', 'locks/my+job?force=true&reason=test', undefined],
+    ['GET', 'jobs/my+job', undefined],
+    ['POST', 'jobs/my+job/skip', { key: 'today' }],
+  ])('a bare + is rejected, because it may stand for a space: %s %s', async (method, path, body) => {
+    const reply = await call(method, `/v1/${path}`, body);
     expect(expectProblem(reply, 'bad_request')).toEqual(['path/name']);
-    expect((await call('GET', '/v1/locks/my%2Bjob', undefined, generated)).body.held).toBe(false);
+    expect(reply.body.detail).toMatch(/%20.*%2B/);
+    expect((await call('GET', '/v1/locks/my%2Bjob')).body.held).toBe(false);
+  });
+
+  test('a bare + is a plus sign only with the lock token of a claim on that lock', async () => {
+    const statusesFor = async (name: string): Promise<number[]> => {
+      const { lockToken } = (await call('POST', `/v1/locks/${name}`)).body;
+      const headers = { 'holdfast-lock-token': String(lockToken) };
+      return [
+        (await call('POST', '/v1/locks/a+b/verify', { lockToken })).status,
+        (await call('PUT', '/v1/locks/a+b', {}, headers)).status,
+        (await call('DELETE', '/v1/locks/a+b', undefined, headers)).status,
+      ];
+    };
+    expect(await statusesFor('a%2Bb')).toEqual([200, 200, 204]);
+    expect(await statusesFor('a%20b')).toEqual([400, 400, 400]);
   });
 
   test('an acquire that reaches the worker twice creates one claim, with the generated token', async () => {
@@ -110,7 +133,7 @@ describe('one lock', () => {
     ['%2Fa%2Fb', '/a/b'],
     ['%7Border-7%7D%2Fstock', '{order-7}/stock'],
     ['gr%C3%B6%C3%9Fe', 'größe'],
-    ['a+b%20c', 'a+b c'],
+    ['a%2Bb%20c', 'a+b c'],
     ['%25', '%'],
     ['...', '...'],
     ['a%22b%5C', 'a"b\\'],

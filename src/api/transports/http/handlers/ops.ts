@@ -21,6 +21,7 @@ import type { KeyedTokens } from '../../../../protocol/keyed-token.ts';
 import type { Connection, Connections } from '../../../connections/connections.ts';
 import type { Coordinator } from '../../../multi-step/coordination.ts';
 import { type Coordinators, coordinatorOf } from '../../../multi-step/coordinators.ts';
+import { hasBarePlus, rejectBarePlus } from '../bare-plus.ts';
 import type { Exchange } from '../exchange.ts';
 import { mayHoldLock } from '../../../multi-step/orphans.ts';
 import { type ExpensiveReadsSettings, originOf } from '../../../admission/expensive-reads.ts';
@@ -85,6 +86,8 @@ export function submitOne(
   buildOne(context, exchange, request, fields);
   if (builder.problems.length > 0) return exchange.malformed(builder.problems);
   const { op } = builder;
+  if (op.kind === Kind.verify && op.tokenLength === 0 && hasBarePlus(exchange))
+    return rejectBarePlus(exchange);
   const { gate, staleRequests, clock } = context;
   const now = (op.receivedAt = clock.now());
   const arrival = gate.arrivalOfRequest(op, exchange.identity, staleRequests.mayHaveWaited(now), () =>
@@ -183,9 +186,16 @@ function finish(
 ): void {
   readResponse(source, at, response);
   gate.responded(arrival, request.kind, response.status);
+  if (foundNoClaim(request.kind) && hasBarePlus(exchange)) return rejectBarePlus(exchange);
   const members = renderOutcome(source, response, request);
   if (!request.madeToken || !mayHoldLock(response)) reply(exchange, members);
   else orphans.respondOrRelease(exchange, [request], laterReply(exchange, members));
+}
+
+/** Whether `response` says that the op's token belongs to no claim on this lock. */
+function foundNoClaim(kind: number): boolean {
+  if (response.code !== 0) return codeOfWire(response.code) === 'not_held';
+  return kind === Kind.verify && !response.current;
 }
 
 function sendFault(exchange: Exchange, code: ErrorCode, request: JsonRequest): void {
