@@ -24,6 +24,8 @@ export interface Operation {
 
 const document = JSON.parse(openApiText('0.0.0')) as Schema;
 const ajv = new Ajv2020({ strict: false, validateFormats: false });
+// A later server may send other values, but this one must not.
+ajv.addKeyword({ keyword: 'x-extensible-enum', macro: (values) => ({ enum: values }) });
 
 function resolved(schema: Schema | undefined): Schema | undefined {
   return schema?.$ref === undefined ? schema : document.components.schemas[schema.$ref.split('/').at(-1)];

@@ -144,3 +144,30 @@ test('every integer that can exceed 32 bits says so', () => {
   });
   expect(narrow).toEqual([]);
 });
+
+/** The parts of these schemas, and of those that they refer to, for which `test` is true. */
+function partsOf(schemas: unknown, test: (part: Schema) => boolean): Schema[] {
+  const found: Schema[] = [];
+  JSON.stringify(schemas, (_, part: Schema) => {
+    if (typeof part !== 'object' || part === null) return part;
+    if (test(part)) found.push(part);
+    const [, , kind, name] = part.$ref?.split('/') ?? [];
+    return kind === undefined ? part : [(document.components as Schema)[kind][name]];
+  });
+  return found;
+}
+
+test('a new value or field in a response breaks no generated client', () => {
+  const calls = Object.values(document.paths).flatMap((methods) => Object.values(methods));
+  const responses = calls.map((call) => call.responses);
+  const isClosed = (part: Schema): boolean =>
+    'enum' in part || 'const' in part || 'oneOf' in part || part.additionalProperties === false;
+  expect(partsOf(responses, isClosed)).toEqual([]);
+  expect(partsOf(responses, (part) => part['x-extensible-enum']?.includes('lock_held'))).not.toEqual([]);
+});
+
+test('only strings are enumerated, because generators turn other values into strings', () => {
+  const isFixed = (part: Schema): boolean =>
+    ['boolean', 'integer', 'number'].includes(part.type) && ('enum' in part || 'const' in part);
+  expect(partsOf(document, isFixed)).toEqual([]);
+});

@@ -48,7 +48,7 @@ const CLUSTER_HEADER = {
     'a process of another cluster then rejects it with wrong_cluster',
 };
 const STORAGE_HEADER = {
-  schema: { type: 'string', enum: ['etcd', 'embedded'] },
+  schema: { type: 'string', 'x-extensible-enum': ['etcd', 'embedded'] },
   description: 'embedded if the cluster has no shard on etcd, and therefore only this process',
 };
 const RESTORE_HEADER = {
@@ -71,8 +71,12 @@ export function openApiText(version: string): string {
 }
 
 function openApi(version: string): object {
+  const requestBodies = new Set<string | undefined>(Object.values<Route>(ROUTES).map(({ body }) => body));
   const components = Object.fromEntries(
-    Object.entries(COMPONENTS).map(([name, schema]) => [name, jsonSchema(schema)]),
+    Object.entries(COMPONENTS).map(([name, schema]) => [
+      name,
+      jsonSchema(schema, requestBodies.has(name) ? 'request' : 'response'),
+    ]),
   );
   return {
     openapi: OPENAPI_VERSION,

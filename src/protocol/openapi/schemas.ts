@@ -24,12 +24,21 @@ import { checkedPattern, conditional, has, without } from './rules.ts';
 
 const INT32_MAX = 2 ** 31 - 1;
 
-/** Generated clients give an integer without a `format` 32 bits. */
-export function jsonSchema(schema: z.ZodType): object {
+/**
+ * A generated client rejects a whole response for one value that its `enum` or `const` lacks. So a response's known
+ * values are only listed, and a later server can add more.
+ */
+export function jsonSchema(schema: z.ZodType, use: 'request' | 'response' = 'request'): object {
   const { $schema: _, ...rest } = z.toJSONSchema(schema, {
     io: 'input',
     override: ({ jsonSchema: part }) => {
+      // Generated clients give an integer without a `format` 32 bits.
       if (part.type === 'integer' && Number(part.maximum) > INT32_MAX) part.format = 'int64';
+      const values = 'const' in part ? [part.const] : part.enum;
+      if (use === 'request' || values === undefined) return;
+      part['x-extensible-enum'] = values;
+      delete part.const;
+      delete part.enum;
     },
   });
   return rest;
