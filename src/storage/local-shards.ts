@@ -1,9 +1,8 @@
 /** Prepares this process for local shards: the shards that are not shared, and live in its data folder. */
-import { chmodSync, statfsSync, statSync } from 'node:fs';
+import { chmodSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ShardSettings } from '../platform/config/shards.ts';
 import type { Log } from '../platform/log.ts';
-import { checkNotOnNetwork } from './embedded/file-system.ts';
 import { FolderGuard } from './embedded/folder-guard.ts';
 import { type FolderLock, lockFolder } from './embedded/folder-lock.ts';
 import { SnapshotPins } from './embedded/snapshot-pins.ts';
@@ -40,7 +39,6 @@ export class DataFolderLock {
   acquireFor(shards: readonly ShardSettings[]): void {
     if (shards.every(isSharedShard)) return;
     this.lock ??= lockFolder(this.folder);
-    checkNotOnNetwork(this.folder, statfsSync(this.folder).type);
     for (const shard of shards) if (!isSharedShard(shard)) this.hideFromOthers(join(this.folder, shard.name));
     this.pins ??= new SnapshotPins(this.folder, this.log);
   }

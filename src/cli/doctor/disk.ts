@@ -58,13 +58,9 @@ async function checkFolder(folder: string, neededBytes: number): Promise<Finding
     );
     if (space.status === 'fail') return space;
     scratch = await scratchFolder(folder);
-    if (hasStore) lockFolder(scratch).release();
-    const { type } = await statfs(scratch);
-    return [
-      space,
-      checkFileSystem(named('file-system'), type, hasStore),
-      await checkSync(named('fsync'), join(scratch, 'probe'), hasStore),
-    ];
+    const fileSystem = checkFileSystem(named('file-system'), (await statfs(scratch)).type, hasStore);
+    if (hasStore && fileSystem.status !== 'fail') lockFolder(scratch).release();
+    return [space, fileSystem, await checkSync(named('fsync'), join(scratch, 'probe'), hasStore)];
   });
   if (scratch !== undefined) rmSync(scratch, { recursive: true, force: true });
   if (hasStore || findings[0].status !== 'fail') return findings;

@@ -259,14 +259,20 @@ export class Environment {
 
   /**
    *   displaced    the path no longer leads to the open file
-   *   overwritten  the file has gone back to an older state
+   *   overwritten  the file has gone back to an older state, or a copy of the folder has replaced LMDB's readers
    */
   dataFileState(): 'intact' | 'displaced' | 'overwritten' {
     if (this.isDisplaced()) return 'displaced';
-    this.database.refresh();
-    if (this.hasGoneBack()) return 'overwritten';
-    this.storedRevision = this.database.revision();
-    return 'intact';
+    try {
+      this.database.refresh();
+      if (this.hasGoneBack()) return 'overwritten';
+      this.storedRevision = this.database.revision();
+      return 'intact';
+    } catch (error) {
+      // This thread's entry in lock.mdb is no longer its own. The error's code is only EINVAL.
+      if (String(error).includes('MDB_BAD_RSLOT')) return 'overwritten';
+      throw error;
+    }
   }
 
   private isDisplaced(): boolean {

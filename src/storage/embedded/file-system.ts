@@ -32,11 +32,11 @@ export function fileSystemOf(type: number): readonly [name: string, kind: Kind] 
 }
 
 /** @param type from statfs @throws ConfigError */
-export function checkNotOnNetwork(folder: string, type: number): void {
+export function checkNotOnNetwork(path: string, type: number): void {
   const [name, kind] = fileSystemOf(type);
   if (kind !== 'network') return;
   throw new ConfigError(
-    `the data folder ${folder} is on ${name}, a network file system, which can corrupt embedded shards. ` +
+    `${path} is on ${name}, a network file system, which can corrupt embedded shards. ` +
       `Fix: ${LOCAL_DISK}, or use etcd`,
   );
 }

@@ -15,8 +15,9 @@
  * of the file is closed, which lmdb-js does for each thread).
  */
 import { spawnSync } from 'node:child_process';
-import { closeSync, constants, fstatSync, openSync } from 'node:fs';
+import { closeSync, constants, fstatSync, openSync, statfsSync } from 'node:fs';
 import type { FileIdentity } from './file-identity.ts';
+import { checkNotOnNetwork } from './file-system.ts';
 
 /** A folder cannot be locked. The message is one line that can be shown to the user. */
 export class FolderLockError extends Error {
@@ -42,7 +43,7 @@ const SYSTEM_PATH = '/usr/bin:/bin';
 /** Exit code of `flock -n` if another process holds the lock. */
 const HELD = 1;
 
-/** Returns undefined if the path is locked already. @throws FolderLockError, or the error of `open` */
+/** Returns undefined if the path is locked already. @throws FolderLockError, ConfigError, or the error of `open` */
 export function tryFlock(path: string, flags = constants.O_RDONLY): Flock | undefined {
   if (process.platform === 'win32') throw new FolderLockError(ON_WINDOWS);
   let descriptor: number;
@@ -54,6 +55,8 @@ export function tryFlock(path: string, flags = constants.O_RDONLY): Flock | unde
   }
   let lock: Flock | undefined;
   try {
+    // This comes first, because flock fails on NFS with an error that explains nothing.
+    checkNotOnNetwork(path, statfsSync(path).type);
     const { dev, ino } = fstatSync(descriptor, { bigint: true });
     if (hasExlock || runFlock(descriptor, path)) lock = { descriptor, dev, ino };
     return lock;

@@ -7,7 +7,8 @@
  *   lock.mdb                     nothing: each thread keeps the shard open, this one through the guard
  *   data.mdb, or a folder above  workers confirm no further commit. The guard writes the open file back, and the
  *                                process must exit, because LMDB can't switch files
- *   the content of data.mdb      the file is moved aside, so that no start serves it, and the process must exit
+ *   the content of data.mdb      data.mdb is moved aside, so that no start serves it, and the process must exit
+ *     or of lock.mdb
  */
 import { existsSync, mkdirSync, renameSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -27,6 +28,8 @@ export class FolderGuard {
   private readonly log: Log<'warn'>;
   private readonly failed: (error: Error) => void;
   private readonly timer: NodeJS.Timeout;
+  /** A worker may meet the overwritten files first, and end the process before the next check. */
+  private readonly checkAtExit = (): void => this.check();
   private shards: Environment[] = [];
   /** Set once the process must exit. It resolves when `failed` has been called. */
   private ending: Promise<void> | undefined;
@@ -39,6 +42,7 @@ export class FolderGuard {
     this.log = log;
     this.failed = failed;
     this.timer = setInterval(() => this.check(), CHECK_MS).unref();
+    process.on('exit', this.checkAtExit);
   }
 
   /** An operator may delete the folders of all other shards. */
@@ -50,6 +54,7 @@ export class FolderGuard {
 
   async stop(): Promise<void> {
     clearInterval(this.timer);
+    process.off('exit', this.checkAtExit);
     this.check();
     await this.ending;
     await Promise.all(this.shards.splice(0).map((shard) => shard.close()));
@@ -74,14 +79,16 @@ export class FolderGuard {
     }
   }
 
+  /** Moves all older files aside before it first waits, because the process may be exiting. */
   private async end(lost: readonly Environment[]): Promise<void> {
-    const reports: string[] = [];
-    for (const shard of lost) {
-      const outcome = await this.save(shard).catch(
-        (error: Error) => `and its data could not be saved: ${error.message}`,
-      );
-      reports.push(`${dataFileOf(shard.folder)} was deleted or replaced while in use, ${outcome}`);
-    }
+    const reports = await Promise.all(
+      lost.map(async (shard) => {
+        const outcome = await this.save(shard).catch(
+          (error: Error) => `and its data could not be saved: ${error.message}`,
+        );
+        return `${dataFileOf(shard.folder)} was deleted or replaced while in use, ${outcome}`;
+      }),
+    );
     this.failed(new Error(`${reports.join('; ')} (docs/operating/recovery.md, "Deleted or replaced files")`));
   }
 

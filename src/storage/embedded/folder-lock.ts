@@ -21,6 +21,7 @@ import {
 } from 'node:fs';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
+import { ConfigError } from '../../platform/config/error.ts';
 import { inheritOwner } from '../owned-files.ts';
 import { dataFileOf } from './data-file.ts';
 import { fileAt, isSameFile } from './file-identity.ts';
@@ -182,7 +183,7 @@ function explained<Result>(folder: string, work: () => Result): Result {
   try {
     return work();
   } catch (error) {
-    if (error instanceof FolderLockError) throw error;
+    if (error instanceof FolderLockError || error instanceof ConfigError) throw error;
     throw new FolderLockError(`${folder}: the data folder cannot be used: ${(error as Error).message}`);
   }
 }

@@ -81,14 +81,29 @@ it.each<[string, () => void]>([
   await expectStatus(409, 'a', 'b');
 });
 
-it('does not serve an older copy that was written over its data file', async () => {
-  // A restart moves the log's commits into the data file.
-  await server.stop();
-  await start();
-  writeFileSync(at('s0', 'data.mdb'), readFileSync(join(folder, 'copy', 's0', 'data.mdb')), { flag: 'r+' });
-  await server.ended;
-  expect(readdirSync(at('s0')), server.output).toContain('data.mdb.replaced');
-  expect(existsSync(at('s0', 'data.mdb'))).toBe(false);
-  server = await spawnHoldfast({ folder });
-  expect((await server.ended).code).toBe(78);
+it.each(['data.mdb', 'lock.mdb'])(
+  'does not serve its folder after an older %s was written over it',
+  async (file) => {
+    // A restart moves the log's commits into the data file.
+    await server.stop();
+    await start();
+    writeFileSync(at('s0', file), readFileSync(join(folder, 'copy', 's0', file)), { flag: 'r+' });
+    await acquireAll(server, 'c').catch(() => undefined);
+    await server.ended;
+    expect(readdirSync(at('s0')), server.output).toContain('data.mdb.replaced');
+    expect(existsSync(at('s0', 'data.mdb'))).toBe(false);
+    server = await spawnHoldfast({ folder });
+    expect((await server.ended).code).toBe(78);
+  },
+);
+
+it.runIf(process.platform === 'linux')('names NFS before flock fails on it', async () => {
+  writeFileSync(join(folder, 'nfs.cjs'), "require('fs').statfsSync = () => ({ type: 0x6969 });");
+  writeFileSync(join(folder, 'flock'), '#!/bin/sh\necho Bad file descriptor >&2; exit 65', { mode: 0o755 });
+  const env = { NODE_OPTIONS: '--require ./nfs.cjs', PATH: `${folder}:${process.env['PATH']}` };
+  for (const command of ['serve', 'journal dump'])
+    expect(await holdfast([...command.split(' '), '--data', 'copy'], folder, env)).toMatchObject({
+      code: 78,
+      stderr: expect.stringContaining('copy is on NFS'),
+    });
 });
