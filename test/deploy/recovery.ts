@@ -219,6 +219,6 @@ async function restore(pods: LocalPods, backup: string): Promise<void> {
   await started;
   expect(has('data/replaced/member')).toBe(true);
   const [container] = find(pods.manifests, 'Pod', 'holdfast-restore').spec.containers;
-  const command = ['holdfast', 'shards', 'restore', backup, '--longest-ttl', '1s'];
+  const command = ['holdfast', 'shards', 'restore', backup, '--accept-two-holders'];
   expect(await pods.run('backup', { ...container, command })).toMatch(/^0 /);
 }

@@ -29,7 +29,11 @@ export function addMaintenance(shards: Command): void {
     shards
       .command('restore <dir>')
       .description('restore a backup and raise the fencing tokens, while the service is stopped')
-      .addOption(longestTtl('required').makeOptionMandatory()),
+      .addOption(longestTtl('required without --accept-two-holders'))
+      .option(
+        '--accept-two-holders',
+        'wait only for --longest-ttl, if at all, although a client may hold a lock for longer',
+      ),
     [
       'restore backups/monday --shards shards.yaml --longest-ttl 10m',
       'restore backups/monday --data /var/lib/holdfast --longest-ttl 10m',

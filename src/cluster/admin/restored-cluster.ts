@@ -7,6 +7,7 @@
  * No shard can be served before the last step, so no slot moves with a counter that was not raised. After an
  * interruption, all steps are run again.
  */
+import { systemClock } from '../../platform/clock.ts';
 import type { ShardSettings } from '../../platform/config/shards.ts';
 import { haltRestored } from '../../storage/slots/halt.ts';
 import { newestPlan, readMembership } from '../../storage/slots/membership.ts';
@@ -35,6 +36,7 @@ import {
   readTtlRecord,
   untilFreeMs,
 } from '../../storage/slots/longest-ttl.ts';
+import { loadSlots, longestTtlIn, readSlotRecords } from '../../worker/ownership/takeover/stored-slots.ts';
 import { PackedWriter } from './packed-writer.ts';
 import { countRestore, leaving, markRestore, raiseShard, type RestoreOptions } from './restored-shard.ts';
 
@@ -47,6 +49,8 @@ export interface RestoredShard {
 
 export interface AcceptedCluster {
   readonly mark: NextMark;
+  /** All new fencing tokens are above this. */
+  readonly tokenFloor: number;
   readonly waitMs: number;
   /** The number of slots, by shard. */
   readonly slots: ReadonlyMap<string, number>;
@@ -57,11 +61,26 @@ interface Halted extends RestoredShard {
   readonly writer: PackedWriter;
 }
 
-/** @throws ShardError, ShardChanged, ClockTooFarAhead */
+/** The highest counter of a shard's slots, and their longest TTL plus lock delay. It writes nothing. */
+export async function boundsOf(store: ShardStore): Promise<{ counter: number; ttlMs: number }> {
+  let [counter, ttlMs] = [0, 0];
+  // The journal replaces a damaged group checkpoint, and `acceptCluster` reports it.
+  for await (const { slot } of loadSlots(store, await readSlotRecords(store), systemClock, () => {})) {
+    counter = Math.max(counter, slot.counter);
+    ttlMs = Math.max(ttlMs, longestTtlIn(slot));
+  }
+  return { counter, ttlMs };
+}
+
+/**
+ * @param highestToken the highest that is known from any data. It is above the mark's floor if a clock was wrong
+ * @throws ShardError, ShardChanged, ClockTooFarAhead
+ */
 export async function acceptCluster(
   shards: readonly RestoredShard[],
   longestTtlMs: number,
   options: Omit<RestoreOptions, 'waitMs'>,
+  highestToken = 0,
 ): Promise<AcceptedCluster> {
   const halted: Halted[] = [];
   for (const one of shards) {
@@ -69,6 +88,7 @@ export async function acceptCluster(
     halted.push({ ...one, record, writer: new PackedWriter(one.store, { key: HALTED_KEY, modRevision }) });
   }
   const mark = await markRestore(storesOf(halted), options);
+  const tokenFloor = Math.max(mark.floor, highestToken + 1);
   await countRestore(storesOf(halted), options.clock.wallMs());
   const members = await Promise.all(storesOf(halted).map(readMembership));
   const slots = new Map<string, number>();
@@ -78,7 +98,7 @@ export async function acceptCluster(
     await mergeTtls(storesOf(place));
     for (const { store, writer } of place) {
       const others = storesOf(place).filter((other) => other !== store);
-      slots.set(store.name, await raiseShard(store, others, mark.floor, options, writer));
+      slots.set(store.name, await raiseShard(store, others, tokenFloor, options, writer));
     }
   }
   await mergePlans(halted, slots);
@@ -87,7 +107,7 @@ export async function acceptCluster(
     await writer.add([{ put: HALTED_KEY, value: encodeRecord({ ...record, waitMs }) }]);
     await writer.flush();
   }
-  return { mark, waitMs, slots };
+  return { mark, tokenFloor, waitMs, slots };
 }
 
 function storesOf(shards: readonly RestoredShard[]): ShardStore[] {

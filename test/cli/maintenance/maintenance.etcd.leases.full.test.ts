@@ -199,7 +199,8 @@ describe.skipIf(etcdMissing)('a shard of three members and a small one', () => {
       await server.serving();
       const lost = await acquireAll(server, 'lost');
       expect(statusesOf(lost)).toEqual([201]);
-      const restore = (): Promise<Ran> => shards('restore saved --shards both.yaml --longest-ttl 1s');
+      const restore = (): Promise<Ran> =>
+        shards('restore saved --shards both.yaml --longest-ttl 1s --accept-two-holders');
       const running = { code: 69, stderr: expect.stringContaining('is still running') };
       expect((await underLoad(server, 'busy', restore))[0]).toMatchObject(running);
       await server.stop();

@@ -71,7 +71,7 @@ it.skipIf(etcdMissing)(
     await server.kill();
     await rm(join(folder, 'data'), { recursive: true });
     await Promise.all(etcds.map((etcd) => etcd.loadBackup()));
-    const ran = await run('restore saved --longest-ttl 1s');
+    const ran = await run('restore saved --longest-ttl 1s --accept-two-holders');
     expect(ran).toMatchObject({ code: 0, stderr: '' });
     expect(JSON.parse(ran.stdout)).toMatchObject({
       shards: PLACES.map((name) => ({ name, restored: true, slots: 4_096 })),

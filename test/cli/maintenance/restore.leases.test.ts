@@ -32,7 +32,7 @@ const at = (...parts: string[]): string => join(folder, ...parts);
 const run = (words: string, env = {}): Promise<Ran> =>
   holdfast(words.split(' '), folder, { HOLDFAST_URL: server.url, ...env });
 const restore = (words: string, env = {}): Promise<Ran> =>
-  run(`shards restore ${words} --longest-ttl 1s`, env);
+  run(`shards restore ${words} --longest-ttl 1s --accept-two-holders`, env);
 const failure = (code: number, message: RegExp): object => ({ code, stderr: expect.stringMatching(message) });
 
 /** Returns the environment of a command whose wall clock shows this date. */
@@ -71,6 +71,32 @@ it('changes nothing beside a running process, or with a doubtful backup', async 
   ] as const;
   for (const [ran, code, message] of cases) expect(await ran).toMatchObject(failure(code, message));
   expect(readdirSync(at('data'))).toEqual(before);
+});
+
+it('rejects a --longest-ttl that the backup or the replaced data disproves', async () => {
+  await new HttpClient(server.url).acquire('later', { ttlMs: 600_000, lockDelayMs: 60_000 });
+  await server.kill();
+  const before = readdirSync(at('data'));
+  expect(await run('shards restore saved --data elsewhere --longest-ttl 599s')).toMatchObject(
+    failure(65, /the backup of shard s0 has a claim .* --longest-ttl 600s or more/),
+  );
+  expect(await run('shards restore saved --longest-ttl 10m')).toMatchObject(
+    failure(65, /the data that is replaced .* --longest-ttl 660s or more/),
+  );
+  expect(readdirSync(at('data'))).toEqual(before);
+});
+
+it('stays above the tokens that it replaces, also when it is run again', async () => {
+  const highest = Math.max(...lost.map(({ fencingToken }) => fencingToken!));
+  cpSync(at('data'), at('ahead'), { recursive: true });
+  for (let i = 0; i < 2; i++) {
+    const ran = await run(
+      'shards restore saved --data ahead --longest-ttl 11m --json',
+      clockAt('2001-01-01'),
+    );
+    expect(ran).toMatchObject({ code: 0 });
+    expect(JSON.parse(ran.stdout).tokenFloor).toBeGreaterThan(highest);
+  }
 });
 
 it('does not start over when the shards are gone, and restores with nothing but the backup', async () => {
@@ -125,7 +151,10 @@ it('keeps what it replaces, and raises the tokens again although the clock went 
   cpSync(at('damaged'), at('data', 'restore.tmp'), { recursive: true });
   const ran = await restore('saved --json', clockAt('2001-01-01'));
   const { replaced, warnings } = JSON.parse(ran.stdout) as { replaced: string; warnings: string[] };
-  expect(warnings).toEqual([expect.stringContaining('the clock is behind')]);
+  expect(warnings).toEqual([
+    expect.stringContaining("the replaced data of shard s1 can't be read"),
+    expect.stringContaining('the clock is behind'),
+  ]);
   expect(readFileSync(join(replaced, 's1', 'data.mdb'), 'utf8')).toBe('damaged');
   server = await startHoldfast(options());
   await expectRestored(server, lost);

@@ -28,7 +28,7 @@ it('doctor and restore warn of a damaged group checkpoint', async () => {
   await store.close();
 
   const findings = (await doctor([], path)).lines('start.shard');
-  const { code, stderr } = await run('shards restore saved --shard s0 --longest-ttl 1s');
+  const { code, stderr } = await run('shards restore saved --shard s0 --longest-ttl 10m');
   const warning = `group checkpoint ${key} is damaged`;
   expect.soft(findings).toContainEqual(expect.stringMatching(`^warn s1: ${warning}`));
   expect([code, stderr]).toEqual([0, expect.stringMatching(`^warning: ${warning}[^\n]*\n$`)]);

@@ -65,7 +65,7 @@ it('restores a backup, and then grants higher fencing tokens', async () => {
       // Cuts the first transfer to each member short.
       '$SHARD.db |': '$SHARD.db | head -c $((SIZE * 2 / 3)) |',
       'rollout status': 'rollout status --timeout 20m',
-      '--longest-ttl 10m': '--longest-ttl 1s',
+      '--longest-ttl 10m': '--accept-two-holders',
       '--replicas 3': `--replicas ${OWNERS}`,
     }),
   );

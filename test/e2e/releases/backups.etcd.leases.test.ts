@@ -43,7 +43,10 @@ it.skipIf(etcdMissing || releaseMissing)(
 
     const restore = ['shards', 'restore', 'saved', ...settings, '--longest-ttl', '1s'];
     const byThisVersion = async () =>
-      expect(await holdfast(restore, folder)).toMatchObject({ code: 0, stderr: '' });
+      expect(await holdfast([...restore, '--accept-two-holders'], folder)).toMatchObject({
+        code: 0,
+        stderr: '',
+      });
     const rounds = [
       { restores: byThisVersion, serves: { program } },
       { restores: byThisVersion, serves: {} },

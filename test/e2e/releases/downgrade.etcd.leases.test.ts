@@ -65,7 +65,8 @@ describe.skipIf(etcdMissing || releaseMissing)('embedded shards and the previous
       const lost = await acquireAll(server, 'lost');
       await server.kill();
       await rm(join(folder, 'data'), { recursive: true });
-      await holdfastOf(second, ['shards', 'restore', 'saved', '--longest-ttl', '1s'], folder);
+      const accept = second === ROOT ? ['--accept-two-holders'] : [];
+      await holdfastOf(second, ['shards', 'restore', 'saved', '--longest-ttl', '1s', ...accept], folder);
       await expectRestored(await start(second), lost);
     },
   );

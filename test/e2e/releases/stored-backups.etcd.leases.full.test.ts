@@ -55,7 +55,7 @@ it.skipIf(etcdMissing).each(releasesWith(FILE))('restores a backup of %s', async
   onTestFinished(() => etcd.stop());
   await writeShards(folder, etcd);
 
-  const restore = ['shards', 'restore', 'saved', ...SETTINGS, '--longest-ttl', '1s'];
+  const restore = ['shards', 'restore', 'saved', ...SETTINGS, '--accept-two-holders'];
   expect(await holdfast(restore, folder)).toMatchObject({ code: 0, stderr: '' });
   const server = await startHoldfast({ folder, args: SERVE });
   onTestFinished(() => server.kill());

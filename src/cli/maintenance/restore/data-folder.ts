@@ -4,7 +4,7 @@
  *   BACKUP/NAME ──copy──► DATA/restore.tmp/NAME ──rename──► DATA/NAME ──rename──► DATA/replaced.TIME/NAME
  *
  * The copies in a backup are halted, so a process that starts after an interruption grants nothing on them.
- * The replaced shards are never opened, because they may be damaged. No shard has a dot in its name.
+ * No shard has a dot in its name.
  */
 import { existsSync, lstatSync, readdirSync, statSync } from 'node:fs';
 import { chmod, copyFile, lchown, mkdir, realpath, rename, rm } from 'node:fs/promises';

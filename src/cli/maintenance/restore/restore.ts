@@ -2,7 +2,8 @@
  * `holdfast shards restore DIR`, which runs while the service is stopped:
  *
  *   verify the backup ──► check that no process runs, and that etcd has the backup's data
- *     ──► put the embedded shards in place ──► accept all shards (cluster/admin/restored-cluster.ts)
+ *     ──► read the TTLs and tokens of all data ──► put the embedded shards in place
+ *     ──► accept all shards (cluster/admin/restored-cluster.ts)
  *
  * Shards of the cluster that are not restored keep their data, and are accepted with the others.
  */
@@ -13,6 +14,7 @@ import { ShardChanged } from '../../../cluster/admin/packed-writer.ts';
 import { acceptCluster, type AcceptedCluster } from '../../../cluster/admin/restored-cluster.ts';
 import { systemClock } from '../../../platform/clock.ts';
 import type { ShardSettings } from '../../../platform/config/shards.ts';
+import { hasDataFile } from '../../../storage/embedded/data-file.ts';
 import { FolderInUse, FolderLockError } from '../../../storage/embedded/folder-lock.ts';
 import { isSharedShard } from '../../../storage/engines.ts';
 import { recordCluster } from '../../../storage/expected-cluster.ts';
@@ -36,10 +38,12 @@ import { type Manifest, readVerified, type SavedShard } from '../manifest.ts';
 import { chosen, type MaintenanceFlags, readTargets, type Targets, unlisted } from '../targets.ts';
 import { DataFolder } from './data-folder.ts';
 import { checkUnused, hasSnapshot, loadingSteps } from './etcd-shards.ts';
+import { Evidence } from './evidence.ts';
 
 export interface RestoreFlags extends MaintenanceFlags {
   /** In ms. */
-  readonly longestTtl: number;
+  readonly longestTtl?: number;
+  readonly acceptTwoHolders?: boolean;
 }
 
 interface Inspected extends Membership {
@@ -62,11 +66,13 @@ interface Result {
 }
 
 const CLOCK_BEHIND =
-  'the clock is behind the backup or an earlier restore. If it is wrong, correct it before you start Holdfast, ' +
+  'the clock is behind the backup, the replaced data or an earlier restore. If it is wrong, correct it before you start Holdfast, ' +
   'because fencing tokens continue from it';
 
 /** @throws ConfigError, CommandError */
 export async function restore(dir: string, flags: RestoreFlags): Promise<void> {
+  if (flags.longestTtl === undefined && !flags.acceptTwoHolders)
+    throw new CommandError(Exit.usage, 'pass --longest-ttl, with the longest TTL that any client uses');
   const targets = readTargets(flags);
   const folder = resolve(dir);
   const manifest = await readVerified(folder);
@@ -83,7 +89,7 @@ export async function restore(dir: string, flags: RestoreFlags): Promise<void> {
   );
   let result: Result;
   try {
-    result = await restorer.run(flags.longestTtl);
+    result = await restorer.run(flags);
   } catch (error) {
     throw explained(error);
   } finally {
@@ -119,23 +125,30 @@ class Restorer {
   /** Undefined until an embedded shard needs it. */
   private dataFolder: DataFolder | undefined;
   private readonly warnings = new Set<string>();
+  private readonly warn = (message: string): void => void this.warnings.add(message);
+  private readonly evidence: Evidence;
 
   constructor(backup: string, manifest: Manifest, targets: Targets) {
     this.backup = backup;
     this.manifest = manifest;
     this.targets = targets;
+    this.evidence = new Evidence(targets.data, this.warn);
   }
 
-  async run(longestTtlMs: number): Promise<Result> {
+  async run({ longestTtl = 0, acceptTwoHolders }: RestoreFlags): Promise<Result> {
     const { data } = this.targets;
     checkClock(Date.now());
     const all = await this.inspectAll();
+    if (this.evidence.highestToken > 0) await this.evidence.record();
     this.checkReady(all);
-    const replaced = await this.dataFolder?.putInPlace(this.stamp);
     const found = all.filter(({ cluster }) => cluster?.born);
+    for (const one of found) await this.readEvidence(one);
+    if (!acceptTwoHolders) this.evidence.checkLongestTtl(longestTtl);
+    await this.evidence.record();
+    const replaced = await this.dataFolder?.putInPlace(this.stamp);
     // Checked only now, so that backups of single shards can be put in place one after another.
     checkNoneMissing(found);
-    const { mark, waitMs, slots } = await this.accept(found, longestTtlMs);
+    const { mark, tokenFloor, waitMs, slots } = await this.accept(found, longestTtl);
     if (existsSync(data)) await new PositionFiles(data).writeMark(mark);
     if (existsSync(new PositionFiles(data).folder))
       await recordCluster(
@@ -143,7 +156,8 @@ class Restorer {
         found.map(({ shard }) => shard),
         data,
       );
-    if (mark.isClockBehind || Date.now() < Date.parse(this.manifest.time)) this.warnings.add(CLOCK_BEHIND);
+    if (mark.isClockBehind || tokenFloor > mark.floor || Date.now() < Date.parse(this.manifest.time))
+      this.warnings.add(CLOCK_BEHIND);
     const local = found.find(({ shard }) => !isSharedShard(shard));
     return {
       shards: found.map(({ shard: { name }, saved }) => ({
@@ -152,7 +166,7 @@ class Restorer {
         slots: slots.get(name)!,
       })),
       waitMs,
-      tokenFloor: mark.floor,
+      tokenFloor,
       replaced,
       owner: local && statSync(join(data, local.shard.name)).uid,
       warnings: [...this.warnings],
@@ -211,6 +225,8 @@ class Restorer {
       const found = await this.identify(shard, store);
       if (saved === undefined || found.problem !== undefined) return found;
       if (await hasSnapshot(store, join(this.backup, saved.file), saved)) return found;
+      // The operator loads the snapshot next, so no later run sees this data.
+      await this.evidence.readReplaced(shard);
       return { ...found, problem: 'has older or newer data than this backup' };
     } catch (error) {
       if (!(error instanceof ShardError)) throw error;
@@ -233,6 +249,13 @@ class Restorer {
     return cluster.shard === shard.name
       ? found
       : { ...found, problem: `has the data of shard ${cluster.shard}` };
+  }
+
+  private async readEvidence({ shard, saved }: Inspected): Promise<void> {
+    const { data } = this.targets;
+    if (saved === undefined) return this.evidence.read(shard, data, `shard ${shard.name}`);
+    await this.evidence.read(shard, this.dataFolder?.staging ?? data, `the backup of shard ${shard.name}`);
+    if (!isSharedShard(shard) && hasDataFile(join(data, shard.name))) await this.evidence.readReplaced(shard);
   }
 
   private checkReady(all: readonly Inspected[]): void {
@@ -264,15 +287,14 @@ class Restorer {
   private async accept(found: readonly Inspected[], longestTtlMs: number): Promise<AcceptedCluster> {
     const { data } = this.targets;
     const known = await new PositionFiles(data).marks();
-    const warn = (message: string): void => void this.warnings.add(message);
-    const options = { known, id: randomBytes(8).toString('hex'), clock: systemClock, warn };
+    const options = { known, id: randomBytes(8).toString('hex'), clock: systemClock, warn: this.warn };
     const shards = found.map(({ shard, saved }) => ({
       shard,
       store: openStore(shard, data),
       backup: saved?.sha256,
     }));
     try {
-      return await acceptCluster(shards, longestTtlMs, options);
+      return await acceptCluster(shards, longestTtlMs, options, this.evidence.highestToken);
     } finally {
       await Promise.all(shards.map(({ store }) => store.close()));
     }

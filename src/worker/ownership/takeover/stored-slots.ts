@@ -1,5 +1,7 @@
 /** Loads the state of a shard's slots without owning them, for checks and repairs. It writes nothing. */
+import type { Slot } from '../../../lock/slot.ts';
 import { Arenas } from '../../../lock/table/arena.ts';
+import { RowKind } from '../../../lock/table/row-kinds.ts';
 import type { Clock } from '../../../platform/clock.ts';
 import { LIMITS } from '../../../platform/limits.ts';
 import { decodeSlotRecord, SLOT_PREFIX } from '../../../storage/slots/records.ts';
@@ -46,4 +48,15 @@ export async function* loadSlots(
       loaded.push(...step);
     yield* loaded;
   }
+}
+
+/** The longest TTL, plus lock delay, of the slot's claims, waiters and sessions. */
+export function longestTtlIn({ claims }: Slot): number {
+  let longestMs = 0;
+  for (const row of claims.rows()) {
+    const kind = claims.kind(row);
+    if (kind === RowKind.batch || kind === RowKind.delay) continue;
+    longestMs = Math.max(longestMs, claims.effectiveTtlMs(row) + claims.lockDelayMs(row));
+  }
+  return longestMs;
 }
