@@ -40,6 +40,8 @@ function restartTtl({ slot }: Decision, row: number, op: Op, out: Outcome): void
 /**
  * Replaces the token of a claim and renews it, so of several ops with the same old token only the first succeeds. A
  * retry finds the new token. It leaves the TTL alone, which the adopter may have changed since.
+ *
+ * The op has the new token in the place of an owner, and the adopter's owner in the place of metadata.
  */
 export function adopt(decision: Decision, found: number, op: Op, out: Outcome): void {
   const { slot, effects, now } = decision;
@@ -57,9 +59,13 @@ export function adopt(decision: Decision, found: number, op: Op, out: Outcome): 
   // The adopter has given up, and its release has overtaken this op.
   if (slot.hasEnded(op.hash | 0, bytes, newAt, newLength, now)) return out.reject('not_held');
   decision.nextNumber();
-  const renamed = replaceToken(slot, row, bytes.subarray(newAt, newAt + newLength), now);
+  // The previous release can't read an effect with an owner.
+  const adopterLength = slot.upgrade?.isFinal ? op.metadataLength : 0;
+  const adopter = bytes.subarray(op.metadataAt, op.metadataAt + adopterLength);
+  const renamed = replaceToken(slot, row, bytes.subarray(newAt, newAt + newLength), adopter, now);
   if (op.ttlMs !== 0) claims.setTtlMs(renamed, op.ttlMs);
-  effects.adopted(slot, renamed);
+  effects.adopted(slot, renamed, adopterLength > 0);
+  decision.notifyWatchers(renamed);
   restartTtl(decision, renamed, op, out);
 }
 

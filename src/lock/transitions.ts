@@ -4,6 +4,7 @@
  * replayed slot has the same state as the original. Only the machine sets times.
  */
 import { BATCH_KEY, Mode, SESSION_KEY, STUB_KEY } from '../platform/op.ts';
+import { latin1 } from './latin1.ts';
 import { ClaimSource } from './table/row-fields.ts';
 import { ContendedLock } from './table/contended-lock.ts';
 import { addStub, bindRow, boundCount, boundRows, removeStub, unbindRow } from './table/stubs.ts';
@@ -81,12 +82,21 @@ export function makeShared({ claims }: Slot, row: number): void {
 }
 
 /**
- * Gives a claim that has no stub another token, and ends the old one. The length of the token is part of the row's
- * layout, so the claim gets a new row, which is returned. It has no listener, and the caller must arm it.
+ * Gives a claim that has no stub another token, and ends the old one. The lengths of token and owner are part of the
+ * row's layout, so the claim gets a new row, which is returned. It has no listener, and the caller must arm it.
+ *
+ * `adopter` replaces an owner that is empty or names a process, even if it is empty itself. Otherwise a forced release
+ * of the earlier process's locks would end this one.
  */
-export function replaceToken(slot: Slot, row: number, token: Uint8Array, now: number): number {
+export function replaceToken(
+  slot: Slot,
+  row: number,
+  token: Uint8Array,
+  adopter: Uint8Array,
+  now: number,
+): number {
   const { claims, arena } = slot;
-  const source = copyWithToken(slot, row, token);
+  const source = copyWithToken(slot, row, token, adopter);
   const claim = { kind: RowKind.claim, number: claims.fencingToken(row), ttlMs: claims.ttlMs(row) };
   const keyed = (claims.flags(row) & RowFlag.keyed) !== 0;
   const [grantedAt, promisedUntil] = [claims.grantedAt(row), claims.promisedUntil(row)];
@@ -103,10 +113,15 @@ export function replaceToken(slot: Slot, row: number, token: Uint8Array, now: nu
   return added;
 }
 
-function copyWithToken({ claims }: Slot, row: number, token: Uint8Array): RowSource {
+/** The form of the clients' default owner: program@host:pid. */
+const PROCESS_OWNER = /^[^@ ]+@[^@: ]+:\d+$/;
+
+function copyWithToken({ claims }: Slot, row: number, token: Uint8Array, adopter: Uint8Array): RowSource {
   const part = (at: number, length: number): Uint8Array => claims.bytes.subarray(at, at + length);
   const key = part(claims.keyAt(row), claims.keyLength(row));
-  const owner = part(claims.ownerAt(row), claims.ownerLength(row));
+  const earlier = part(claims.ownerAt(row), claims.ownerLength(row));
+  const owner =
+    earlier.length === 0 || PROCESS_OWNER.test(latin1(earlier, 0, earlier.length)) ? adopter : earlier;
   const principal = part(claims.principalAt(row), claims.principalLength(row));
   const metadata = part(claims.metadataAt(row), claims.metadataLength(row));
   const ownerAt = key.length + token.length;

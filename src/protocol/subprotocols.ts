@@ -19,11 +19,20 @@ export interface Subprotocol {
 /** For a client that offers none. */
 export const DEFAULT_SUBPROTOCOL = 'holdfast.v1.json';
 
-/** `ROUTED_BASE` with the event `routes`. Only callers that may route directly can select it. */
-export const ROUTED_SUBPROTOCOL = 'holdfast.v1.3.routed.bin';
-export const ROUTED_BASE = 'holdfast.v1.3.bin';
+/**
+ * The newest version. It has the ops of v1.3, and tells a client that the server knows the owner in an adopt and the
+ * mark of a standby. Over HTTP, the header Holdfast-Protocol tells it.
+ */
+export const NEWEST_VERSION = '1.4';
 
-const VERSIONS = ['v1', 'v1.1', 'v1.2', 'v1.3'];
+const VERSIONS = ['v1', 'v1.1', 'v1.2', 'v1.3', `v${NEWEST_VERSION}`];
+
+export const ROUTED_SUBPROTOCOL = `holdfast.v${NEWEST_VERSION}.routed.bin`;
+
+/** Each one adds the event `routes` to the ordinary one. Only callers that may route directly can select them. */
+export const ROUTED_BASES: ReadonlyMap<string, string> = new Map(
+  VERSIONS.slice(3).map((version) => [`holdfast.${version}.routed.bin`, `holdfast.${version}.bin`]),
+);
 
 export const SUBPROTOCOLS: ReadonlyMap<string, Subprotocol> = new Map(
   VERSIONS.flatMap((version, minor): [string, Subprotocol][] => {

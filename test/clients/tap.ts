@@ -152,7 +152,7 @@ export class Tap {
     far.on('message', (frame: Buffer, binary) => {
       if (this.dropsResponses) return;
       this.messages += countMessages(frame, binary);
-      near.send(unreported && far.protocol.includes('v1.3') ? greetingOf(unreported, frame, binary) : frame, {
+      near.send(unreported && /v1\.[34]/.test(far.protocol) ? greetingOf(unreported, frame, binary) : frame, {
         binary,
       });
       unreported = undefined;

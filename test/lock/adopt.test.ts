@@ -60,6 +60,24 @@ it('changes nothing but the token, and keeps the order of holders and waiters', 
   expect(rowsAfter(OLD, () => adopt(LONG))).toEqual(rowsAfter(LONG, () => {}));
 });
 
+it.each([
+  { earlier: 'orders@web-2:4711', adopter: 'jobs@worker-1:9', isFinal: true, then: 'jobs@worker-1:9' },
+  { earlier: 'orders@web-2:4711', adopter: 'é'.repeat(128), isFinal: true, then: 'é'.repeat(128) },
+  { earlier: 'orders@web-2:4711', adopter: '', isFinal: true, then: '' },
+  { earlier: 'orders@web-2:4711', adopter: 'jobs@worker-1:9', isFinal: false, then: '' },
+  { earlier: '', adopter: 'jobs@worker-1:9', isFinal: true, then: 'jobs@worker-1:9' },
+  { earlier: 'export of order 7', adopter: 'jobs@worker-1:9', isFinal: true, then: 'export of order 7' },
+  { earlier: 'ann@laptop', adopter: '', isFinal: false, then: 'ann@laptop' },
+])('turns the owner "$earlier" into "$then", also in a replay', ({ earlier, adopter, isFinal, then }) => {
+  rig.slot.upgrade = { isFinal };
+  run('acquire', OLD, { owner: earlier, metadata: '{"a":1}' });
+  adopt('uuid:new', { metadata: adopter });
+  const expected = [{ owner: then, metadata: '{"a":1}' }];
+  expect(rowsOf(rig.slot)).toMatchObject(expected);
+  rig.takeOver();
+  expect(rowsOf(rig.slot)).toMatchObject(expected);
+});
+
 it('is rejected if the release of its new token came first, and the handle stays valid', () => {
   run('acquire', OLD);
   run('release', 'uuid:gave-up');

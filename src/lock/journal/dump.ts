@@ -79,7 +79,12 @@ export type EffectDescription = { readonly slot: number; readonly number: number
     | ({ readonly fencingToken: number; readonly hash: string } & (
         | { readonly effect: 'renewed'; readonly ttlMs: number; readonly metadata?: string }
         | { readonly effect: 'ended' | 'withdrawn' | 'closed'; readonly reason: string }
-        | { readonly effect: 'adopted'; readonly ttlMs: number; readonly tokenFingerprint: string }
+        | {
+            readonly effect: 'adopted';
+            readonly ttlMs: number;
+            readonly tokenFingerprint: string;
+            readonly owner?: string;
+          }
         | { readonly effect: 'promoted' | 'confirmed' | 'downgraded' }
         | {
             readonly effect: 'cleared';
@@ -177,7 +182,14 @@ function describeEffect(effect: Effect): EffectDescription {
       return { ...where, effect: 'downgraded', ...meant };
     case EffectKind.adopted: {
       const tokenFingerprint = fingerprintText(effect.hash, effect.bytes, effect.tokenAt, effect.tokenLength);
-      return { ...where, effect: 'adopted', ...meant, ttlMs: effect.ttlMs, tokenFingerprint };
+      return {
+        ...where,
+        effect: 'adopted',
+        ...meant,
+        ttlMs: effect.ttlMs,
+        tokenFingerprint,
+        ...describeOwner(effect),
+      };
     }
     case EffectKind.cleared:
       return { ...where, effect: 'cleared', ...meant, ...describeCleared(effect) };

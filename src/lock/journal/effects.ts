@@ -17,7 +17,7 @@
  *   confirmed := meant                                      a batch
  *   joined    := meant slot:varint                          a slot of a session
  *   downgraded := meant                                     an exclusive claim becomes shared
- *   adopted   := meant ttlMs:varint tokenLength:u8 token    a claim gets another token
+ *   adopted   := meant ttlMs:varint tokenLength:u8 token [ownerLength:varint owner]    a claim gets another token
  *   raised    := to:varint                                  the next effect has the number to + 1
  *   jobs      := change                                     the records of firings: job-records.ts
  *   forgotten := fingerprint:varint                         kind `raised` with a flag: a session's expiry
@@ -91,6 +91,9 @@ export const ClearedFlag = {
 const RECORDED = 0x80;
 /** Flag of the kind `raised`, which makes it the effect `forgotten`. */
 const FORGOTTEN = 0x10;
+
+/** Flag of `adopted`. */
+const WITH_OWNER = 0x10;
 
 /** Flag of `joined`: the slot has locks of the session. */
 const JOINED_ACTIVE = 0x10;
@@ -260,14 +263,18 @@ export class EffectWriter extends ByteWriter {
     this.meant(EffectKind.downgraded, slot, row);
   }
 
-  /** Call this after the row has got its new token and TTL. The audit trail shows a renewal. */
-  adopted(slot: Slot, row: number): void {
+  /** Call this after the row has got its new token, TTL and owner. The audit trail shows a renewal. */
+  adopted(slot: Slot, row: number, withOwner = false): void {
     const { claims } = slot;
     this.trail?.renewed(slot, row);
-    this.meant(EffectKind.adopted, slot, row, 6 + LIMITS.tokenBytesMax);
+    const head = EffectKind.adopted | (withOwner ? WITH_OWNER : 0);
+    this.meant(head, slot, row, 8 + LIMITS.tokenBytesMax + LIMITS.ownerBytesMax);
     this.varint(claims.ttlMs(row));
     this.u8(claims.tokenLength(row));
     this.copyWords(claims.arena.view, claims.tokenAt(row), claims.tokenLength(row));
+    if (!withOwner) return;
+    this.varint(claims.ownerLength(row));
+    this.copyWords(claims.arena.view, claims.ownerAt(row), claims.ownerLength(row));
   }
 
   ended(slot: Slot, row: number, reason: EndReason): void {
@@ -478,12 +485,7 @@ function readEffect(): void {
       rejectFlags(flags, headAt);
       return readMeant();
     case EffectKind.adopted:
-      rejectFlags(flags, headAt);
-      readMeant();
-      effect.ttlMs = readTtl(reader);
-      effect.tokenLength = reader.varint('tokenLength', 1, LIMITS.tokenBytesMax);
-      effect.tokenAt = reader.skip(effect.tokenLength);
-      return;
+      return readAdopted(flags, headAt);
     case EffectKind.cleared:
       effect.isRecorded = (flags & RECORDED) !== 0;
       return readCleared(flags & ~RECORDED, headAt);
@@ -514,6 +516,16 @@ function readReason(flags: number, max: number, headAt: number): void {
   effect.reason = flags >>> 4;
   if (effect.reason < 1 || effect.reason > max) reader.fail(`unknown end reason ${effect.reason}`, headAt);
   readMeant();
+}
+
+function readAdopted(flags: number, headAt: number): void {
+  rejectFlags(flags & ~WITH_OWNER, headAt);
+  readMeant();
+  effect.ttlMs = readTtl(reader);
+  effect.tokenLength = reader.varint('tokenLength', 1, LIMITS.tokenBytesMax);
+  effect.tokenAt = reader.skip(effect.tokenLength);
+  effect.ownerLength = flags & WITH_OWNER ? reader.varint('ownerLength', 1, LIMITS.ownerBytesMax) : 0;
+  effect.ownerAt = reader.skip(effect.ownerLength);
 }
 
 function readCleared(flags: number, headAt: number): void {

@@ -163,7 +163,8 @@ function applyToRow(slot: Slot, row: number, effect: Effect, now: number): boole
     case EffectKind.adopted: {
       if (kind !== RowKind.claim || !claims.hasOwnTime(row)) return false;
       const token = effect.bytes.subarray(effect.tokenAt, effect.tokenAt + effect.tokenLength);
-      claims.setTtlMs(replaceToken(slot, row, token, now), effect.ttlMs);
+      const owner = effect.bytes.subarray(effect.ownerAt, effect.ownerAt + effect.ownerLength);
+      claims.setTtlMs(replaceToken(slot, row, token, owner, now), effect.ttlMs);
       return true;
     }
     case EffectKind.ended:

@@ -19,6 +19,7 @@
  *     session.keepalive, end, get (12–14) := idLength:u8 id
  *     downgrade (20) := nameLength:u16 tokenLength:u8 name token
  *     adopt     (21) := ttlMs:u32 nameLength:u16 tokenLength:u8 newTokenLength:u8 name token newToken
+ *                       (owner ownerLength:u16)?
  *
  * If the sizes in a frame do not add up, the whole frame is rejected before any request is parsed. An
  * invalid request in a valid frame is rejected individually.
@@ -202,7 +203,8 @@ function flagsOf(kind: number, hasSentOnce: boolean): number {
   if (kind === Kind.release) return Flag.succeeded | Flag.failed | (hasSentOnce ? Flag.sentOnce : 0);
   if (kind === Kind.get) return Flag.cached;
   if (kind === Kind.downgrade) return Flag.labels;
-  return kind === Kind.renew || kind === Kind.adopt ? Flag.labels | Flag.events : 0;
+  if (kind === Kind.adopt) return Flag.labels | Flag.optional | Flag.events;
+  return kind === Kind.renew ? Flag.labels | Flag.events : 0;
 }
 
 function parseBody(
@@ -223,7 +225,7 @@ function parseBody(
     case Kind.renew:
       return parseRenew(view, at, size, op);
     case Kind.adopt:
-      return parseAdopt(view, at, size, op);
+      return parseAdopt(view, at, size, flags, op);
     case Kind.release:
     case Kind.downgrade:
       op.keyLength = view.getUint16(at + 8, true);
@@ -340,15 +342,23 @@ function parseRenew(view: DataView, at: number, size: number, op: Op): string {
   return checkLockToken(op);
 }
 
-function parseAdopt(view: DataView, at: number, size: number, op: Op): string {
+/** The op gets the new token in the place of an owner, and the owner in the place of metadata. */
+function parseAdopt(view: DataView, at: number, size: number, flags: number, op: Op): string {
   op.ttlMs = view.getUint32(at + 8, true);
   op.keyLength = view.getUint16(at + 12, true);
   op.tokenLength = view.getUint8(at + 14);
   const newTokenLength = view.getUint8(at + 15);
-  const error = checkStrings(view, op, at + size - newTokenLength) || checkLockToken(op);
+  const hasOwner = (flags & Flag.optional) !== 0;
+  const ownerLength = hasOwner ? view.getUint16(at + size - 2, true) : 0;
+  const ownerAt = at + size - (hasOwner ? ownerLength + 2 : 0);
+  const error =
+    checkStrings(view, op, ownerAt - newTokenLength) ||
+    checkLockToken(op) ||
+    checkOwner(op.bytes, ownerAt, ownerLength);
   if (error !== '') return error;
   op.ownerLength = packToken(op.bytes, op.ownerAt, newTokenLength);
-  op.metadataAt = op.ownerAt + op.ownerLength;
+  op.metadataAt = ownerAt;
+  op.metadataLength = ownerLength;
   return checkNewToken(op) || (op.ttlMs === 0 ? '' : checkTtl(op.ttlMs));
 }
 

@@ -63,7 +63,7 @@ const BODY: Readonly<Record<string, number>> = {
   newLockToken: ADOPT,
   ttlMs: ACQUIRE | RENEW | ADOPT | OPEN,
   metadata: ACQUIRE | RENEW,
-  owner: ACQUIRE | OPEN,
+  owner: ACQUIRE | ADOPT | OPEN,
   sessionId: ACQUIRE | OPEN,
   lockToken: ACQUIRE | VERIFY,
   fencingToken: VERIFY,

@@ -449,8 +449,14 @@ export class OpBuilder {
     const length = this.scratch.put(value, LIMITS.ownerBytesMax);
     const error = checkOwner(this.scratch.bytes, at, length < 0 ? LIMITS.ownerBytesMax + 1 : length);
     if (error !== '') return this.problem(pointer, error);
-    this.op.ownerAt = at;
-    this.op.ownerLength = length;
+    // An adopt has its new token in the place of the owner.
+    if (this.op.kind === Kind.adopt) {
+      this.op.metadataAt = at;
+      this.op.metadataLength = length;
+    } else {
+      this.op.ownerAt = at;
+      this.op.ownerLength = length;
+    }
   }
 
   private metadata(value: unknown, pointer: string): void {

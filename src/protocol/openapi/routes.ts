@@ -492,7 +492,7 @@ export const ROUTES = {
     path: '/v1/ws',
     summary: 'Open a WebSocket',
     description:
-      'Accepts only a WebSocket handshake, with the subprotocol holdfast.v1.json, holdfast.v1.bin, or their v1.1 to v1.3',
+      'Accepts only a WebSocket handshake, with the subprotocol holdfast.v1.json, holdfast.v1.bin, or their v1.1 to v1.4',
     responses: { 101: undefined },
     errors: [...TOP_ERRORS, 'quota_exceeded'],
   },

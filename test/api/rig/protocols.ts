@@ -106,10 +106,14 @@ async function overHttp(rig: Rig, request: ApiRequest, auth: Record<string, stri
 }
 
 /** Follows docs/reference/protocol.md. The load tools have no encoder for this op. */
-function encodeAdopt({ name = '', lockToken = '', newLockToken = '', ttlMs = 0 }: ApiRequest): Buffer {
-  const request = Buffer.concat([Buffer.alloc(16), Buffer.from(name + lockToken + newLockToken)]);
+function encodeAdopt({ name = '', lockToken = '', newLockToken = '', ttlMs = 0, owner }: ApiRequest): Buffer {
+  const request = Buffer.concat([
+    Buffer.alloc(16),
+    Buffer.from(name + lockToken + newLockToken + (owner ? `${owner}..` : '')),
+  ]);
   request.writeUInt16LE(request.length, 0);
-  request.set([21, 1], 2);
+  request.set([21, owner ? 3 : 1], 2);
+  if (owner) request.writeUInt16LE(Buffer.byteLength(owner), request.length - 2);
   request.writeUInt32LE(ttlMs, 8);
   request.writeUInt16LE(Buffer.byteLength(name), 12);
   request.set([lockToken.length, newLockToken.length], 14);

@@ -53,7 +53,7 @@ export type JournalEffect = Numbered &
     | { readonly kind: 'downgraded' }
     | { readonly kind: 'raised'; readonly to: number }
     | { readonly kind: 'forgotten'; readonly fingerprint: number }
-    | { readonly kind: 'adopted'; readonly ttlMs: number; readonly token: string }
+    | { readonly kind: 'adopted'; readonly ttlMs: number; readonly token: string; readonly newOwner?: string }
     | {
         readonly kind: 'cleared';
         readonly onlyOne: boolean;
@@ -212,7 +212,13 @@ class Reader {
         return { kind, ...meant, onlyOne: (head & FLAG[0]) !== 0, reason, principal };
       }
       case 'adopted':
-        return { kind, ...meant, ttlMs: this.varint(), token: this.take(this.u8()).toString('hex') };
+        return {
+          kind,
+          ...meant,
+          ttlMs: this.varint(),
+          token: this.take(this.u8()).toString('hex'),
+          ...(head & FLAG[0] ? { newOwner: this.take(this.varint()).toString() } : {}),
+        };
       case 'joined':
         return { kind, ...meant, to: this.varint(), active: (head & FLAG[0]) !== 0 };
       default:

@@ -24,7 +24,7 @@ import { routeOf } from './request-target.ts';
 import type { HttpRequest, HttpResponse } from '../listeners/listener.ts';
 import type { TokenRejection } from '../../identity/access-tokens.ts';
 import type { Span } from '../../../platform/traces/span.ts';
-import type { ClusterStorage } from '../../../protocol/subprotocols.ts';
+import { type ClusterStorage, NEWEST_VERSION } from '../../../protocol/subprotocols.ts';
 import type { Traces } from '../../../platform/traces/traces.ts';
 import { utf8 } from '../listeners/utf8.ts';
 import type { Rejection } from '../../admission/gate.ts';
@@ -484,11 +484,12 @@ export class Exchange {
     let head = `${STATUS_LINES[status]}\r\nX-Request-Id: ${this.requestId}\r\nCache-Control: ${caching}`;
     if (this.context.clusterId !== undefined) head += `\r\nHoldfast-Cluster: ${this.context.clusterId}`;
     if (this.context.storage !== undefined) head += `\r\nHoldfast-Storage: ${this.context.storage()}`;
-    if (this.context.restore !== undefined) head += `\r\nHoldfast-Restore: ${this.context.restore()}`;
+    if (this.context.restore !== undefined)
+      head += `\r\nHoldfast-Restore: ${this.context.restore()}\r\nHoldfast-Protocol: ${NEWEST_VERSION}`;
     if (this.allowedOrigin !== '') {
       head += `\r\nAccess-Control-Allow-Origin: ${this.allowedOrigin}`;
       head +=
-        '\r\nAccess-Control-Expose-Headers: X-Request-Id, Retry-After, Holdfast-Cluster, Holdfast-Restore, Holdfast-Storage\r\nVary: Origin';
+        '\r\nAccess-Control-Expose-Headers: X-Request-Id, Retry-After, Holdfast-Cluster, Holdfast-Protocol, Holdfast-Restore, Holdfast-Storage\r\nVary: Origin';
     }
     if (headers !== NO_HEADERS) for (const name in headers) head += `\r\n${name}: ${headers[name]}`;
     return head;

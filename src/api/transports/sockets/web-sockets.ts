@@ -2,12 +2,7 @@
 import { randomInt } from 'node:crypto';
 import { sleep } from '../../../platform/clock.ts';
 import { LIMITS } from '../../../platform/limits.ts';
-import {
-  DEFAULT_SUBPROTOCOL,
-  ROUTED_BASE,
-  ROUTED_SUBPROTOCOL,
-  SUBPROTOCOLS,
-} from '../../../protocol/subprotocols.ts';
+import { DEFAULT_SUBPROTOCOL, ROUTED_BASES, SUBPROTOCOLS } from '../../../protocol/subprotocols.ts';
 import { authorizationOf } from '../../identity/auth.ts';
 import { ANY_LOAD, moveEvent } from './move-event.ts';
 import { authenticate } from '../http/authenticate.ts';
@@ -281,8 +276,7 @@ export class WebSockets {
     authenticate(http, exchange, authorization, () => {
       exchange.identity.rate.take(1, http.clock.now());
       const mayRoute = this.settings.routes !== undefined && exchange.identity.can('route');
-      const isKnown = (one: string): boolean =>
-        SUBPROTOCOLS.has(one) || (mayRoute && one === ROUTED_SUBPROTOCOL);
+      const isKnown = (one: string): boolean => SUBPROTOCOLS.has(one) || (mayRoute && ROUTED_BASES.has(one));
       const protocol = offered === '' ? '' : protocols.find(isKnown);
       if (exchange.query !== '') exchange.problem('query', 'this path has no query parameters');
       else if (protocol === undefined)
@@ -294,8 +288,8 @@ export class WebSockets {
       const rejection = http.gate.rejectionOfSocket(exchange.identity);
       if (rejection !== undefined) return exchange.reject(rejection);
       this.settings.quotas.count(exchange.identity, 1);
-      const isRouted = protocol === ROUTED_SUBPROTOCOL;
-      const from = isRouted ? ROUTED_BASE : protocol || DEFAULT_SUBPROTOCOL;
+      const isRouted = ROUTED_BASES.has(protocol!);
+      const from = ROUTED_BASES.get(protocol!) ?? (protocol || DEFAULT_SUBPROTOCOL);
       const { identity, requestId, recordedAddress: address } = exchange;
       const token = identity.credential.issuer && authorization;
       const { remoteAddress } = handshake;

@@ -82,7 +82,7 @@ test('response headers, byte for byte', async () => {
     return text.replace(/(uWebSockets: |Date: |Connection: keep-alive|Keep-Alive: )[^\r]*\r\n/g, '');
   };
   const token = '0b0e9f3c-3f1d-4c5e-9a2b-5d1f0c7e8a99';
-  const common = `X-Request-Id: me\r\nCache-Control: no-store\r\nHoldfast-Cluster: ${CLUSTER_ID}\r\nHoldfast-Storage: etcd\r\nHoldfast-Restore: ${RESTORE}\r\n`;
+  const common = `X-Request-Id: me\r\nCache-Control: no-store\r\nHoldfast-Cluster: ${CLUSTER_ID}\r\nHoldfast-Storage: etcd\r\nHoldfast-Restore: ${RESTORE}\r\nHoldfast-Protocol: 1.4\r\n`;
   const taken = await send('POST /v1/locks/wire', '', JSON.stringify({ lockToken: token }));
   const [head, body] = taken.split('\r\n\r\n');
   expect(`${head}\r\n`).toBe(
