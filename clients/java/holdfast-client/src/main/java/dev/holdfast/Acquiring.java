@@ -279,9 +279,6 @@ final class Acquiring<T> {
             : Math.min(response.number("retryAfterMs"), Limits.BACKOFF_MAX_MS);
     if (pauseMs > 0 && now() + pauseMs < call.waitUntil) {
       start(pauseMs);
-    } else if (response.rejects("firing")) {
-      // The client has checked the key, so the server doesn't know the field.
-      outcome.settle(null, HoldfastException.serverTooOld("once"));
     } else {
       outcome.settle(
           null, isHeld ? new LockHeldException(call.name, response, call.waitUntil > 0) : error);

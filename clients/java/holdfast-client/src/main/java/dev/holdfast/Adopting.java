@@ -1,7 +1,6 @@
 package dev.holdfast;
 
 import dev.holdfast.internal.Limits;
-import java.util.Map;
 import java.util.UUID;
 
 /**
@@ -21,10 +20,8 @@ final class Adopting {
     this.keeper = keeper;
     grant = new Grant(keeper.connection, handle.name, UUID.randomUUID().toString());
     call = new Call("adopt", handle.name, handle.lockToken, keeper.connection.settings.timeoutMs());
-    call.fields =
-        handle.ttlMs == 0
-            ? Map.of("newLockToken", grant.token)
-            : Map.of("newLockToken", grant.token, "ttlMs", handle.ttlMs);
+    call.fields = keeper.connection.settings.fieldsWithTtl(handle.ttlMs);
+    call.fields.put("newLockToken", grant.token);
     call.handler = this::done;
     outcome = new Outcome<>(call.giveUpAt);
   }
@@ -60,8 +57,7 @@ final class Adopting {
     if (response.isGone()) {
       outcome.settle(null, new LockLostException(call.name, response.code(), null));
     } else {
-      outcome.settle(
-          null, response.rejects("op") ? HoldfastException.serverTooOld("adopt") : error);
+      outcome.settle(null, error);
     }
   }
 }

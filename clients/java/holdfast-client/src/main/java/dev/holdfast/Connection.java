@@ -78,7 +78,11 @@ final class Connection implements Dialer.Listener {
   /** Why no server can be reached, or null. */
   private volatile HoldfastException trouble;
 
+  /** From when on the current outage is long enough for warnings. */
   private long warnAt = Call.NEVER;
+
+  /** The reasons of the current outage that have had their warning. */
+  private final Set<String> warned = new HashSet<>();
 
   /** One wait or watch that the server has yet to accept, or null, and for how long. */
   private Call stalled;
@@ -210,7 +214,9 @@ final class Connection implements Dialer.Listener {
     if (waitMs > settings.continueAfterMs()) {
       open.resendAt(call, now() + settings.continueAfterMs());
     }
-    link.send(call.toRequest(waitMs));
+    Map<String, Object> request = call.toRequest(waitMs);
+    link.fitToServer(call.op, request);
+    link.send(request);
   }
 
   void fail(Call call, HoldfastException error) {
@@ -361,9 +367,20 @@ final class Connection implements Dialer.Listener {
   public void attemptFailed(HoldfastException error) {
     if (trouble == null) {
       warnAt = now() + warningMs();
+      warned.clear();
     }
     trouble = error;
     Log.write(Level.DEBUG, "Reconnecting: " + error.getMessage());
+    warnOfNewReason(now());
+  }
+
+  private void warnOfNewReason(long now) {
+    if (warned.size() >= Limits.OUTAGE_REASONS_MAX) {
+      warned.clear();
+    }
+    if (trouble != null && now >= warnAt && hasCalls() && warned.add(trouble.getMessage())) {
+      warnOf("can't be reached", trouble);
+    }
   }
 
   @Override
@@ -495,10 +512,7 @@ final class Connection implements Dialer.Listener {
 
   /** Elections and watches retry for ever, so an outage would otherwise never show. */
   private void checkProgress(long now, long elapsedMs) {
-    if (trouble != null && now >= warnAt && hasCalls()) {
-      warnAt = Call.NEVER;
-      warnOf("can't be reached", trouble);
-    }
+    warnOfNewReason(now);
     if (trouble != null || !open.unconfirmed.contains(stalled)) {
       stalled = open.unconfirmed.isEmpty() ? null : open.unconfirmed.iterator().next();
       stalledMs = 0;

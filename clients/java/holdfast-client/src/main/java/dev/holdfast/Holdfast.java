@@ -216,7 +216,7 @@ public final class Holdfast implements AutoCloseable {
     private SSLContext tls;
     private long timeoutMs = Limits.TIMEOUT_DEFAULT_MS;
     private long ttlMs = Limits.TTL_DEFAULT_MS;
-    private String owner = "";
+    private String owner;
     private String clusterId = "";
 
     /** Tests can't wait for minutes. */
@@ -270,7 +270,10 @@ public final class Holdfast implements AutoCloseable {
       return this;
     }
 
-    /** Sets the default of {@link LockRequest#owner}, and the owner of sessions and leases. */
+    /**
+     * Sets the default of {@link LockRequest#owner}, and the owner of sessions and leases. By
+     * default it names this process, as in "orders@web-2:4711". An empty label turns that off.
+     */
     public Builder owner(String label) {
       owner = Checks.owner(label);
       return this;

@@ -1,5 +1,6 @@
 package dev.holdfast;
 
+import dev.holdfast.internal.Endpoint;
 import dev.holdfast.internal.Json;
 import java.time.Duration;
 import java.util.function.Supplier;
@@ -89,8 +90,9 @@ public class HoldfastException extends RuntimeException implements Cloneable {
     }
   }
 
-  static HoldfastException serverTooOld(String what) {
-    String message = "The server is too old for " + what + ": upgrade it to 0.12.0 or later";
+  static HoldfastException serverTooOld(Endpoint endpoint) {
+    String message =
+        "The server is too old for this client: upgrade " + endpoint + " to 0.12.0 or later";
     return new HoldfastException("server_too_old", message, false, null);
   }
 

@@ -27,12 +27,10 @@ final class Link {
   static final long UNUSED_ID = 1;
 
   static final Map<String, Object> PING = Map.of("id", UNUSED_ID, "op", "ping");
-  static final String PROTOCOL = "holdfast.v1.3.json";
+  static final String PROTOCOL = "holdfast.v1.4.json";
 
-  /**
-   * Every server accepts the first protocol, so one that is too old is recognized by its choice.
-   */
-  private static final String OFFERED = PROTOCOL + ", holdfast.v1.json";
+  /** Every server accepts the last one, so its first response can show that it is too old. */
+  private static final String OFFERED = PROTOCOL + ", holdfast.v1.3.json, holdfast.v1.json";
 
   final Endpoint endpoint;
   final InetAddress address;
@@ -46,6 +44,11 @@ final class Link {
   private final Outbox outbox = new Outbox();
   private List<Map<String, Object>> unsent = new ArrayList<>();
   private WebSocket socket;
+  private String defaultOwner;
+
+  /** Whether the server is newer than 0.12.0. */
+  private boolean isCurrent;
+
   long openedAt;
   ClusterReport cluster;
   String region;
@@ -61,13 +64,13 @@ final class Link {
 
   /** Blocks until the server has responded to a ping, or until {@link #close}. */
   void open(SSLContext tls, String key) throws IOException {
+    defaultOwner = ProcessOwner.get();
     Socket stream = endpoint.connect(tcp, address, tls);
     HttpResponse response = WebSocket.upgrade(endpoint, stream, key, OFFERED);
     if (response.status() != 101) {
       throw Message.rejectionOf(endpoint, response);
-    } else if (!response.header("sec-websocket-protocol").equals(PROTOCOL)) {
-      throw HoldfastException.serverTooOld("this client");
     }
+    isCurrent = response.header("sec-websocket-protocol").equals(PROTOCOL);
     socket = new WebSocket(response.in(), stream.getOutputStream());
     socket.write(Json.write(List.of(PING)));
     Message greeting =
@@ -75,10 +78,12 @@ final class Link {
             .filter(message -> message.status() != 0)
             .findFirst()
             .orElseThrow(() -> new ProtocolException("it does not speak Holdfast's protocol"));
-    cluster = ClusterReport.of(greeting);
-    if (cluster.id().isEmpty()) {
-      throw HoldfastException.serverTooOld("this client");
+    if (!greeting.code().isEmpty()) {
+      throw greeting.toException();
+    } else if (!greeting.has("restore")) {
+      throw HoldfastException.serverTooOld(endpoint);
     }
+    cluster = ClusterReport.of(greeting);
     region = greeting.string("region");
     load = greeting.number("load");
     openedAt = EventLoop.now();
@@ -95,6 +100,23 @@ final class Link {
           return true;
         });
     repeat("writer", broken, this::write);
+  }
+
+  /**
+   * Adds the default owner, or removes what a server of 0.12.0 would reject. That server gets no
+   * default owner either, because it would keep it when another process adopts the lock.
+   */
+  void fitToServer(String op, Map<String, Object> request) {
+    if (!isCurrent) {
+      request.remove("standby");
+      if (op.equals("adopt")) {
+        request.remove("owner");
+      }
+    } else if (op.equals("acquire")
+        ? !request.containsKey("sessionId")
+        : op.equals("adopt") || op.equals("session.open")) {
+      request.putIfAbsent("owner", defaultOwner);
+    }
   }
 
   /** Requests of tasks that are already queued on the event loop share frames. */

@@ -130,7 +130,7 @@ public final class LockRequest<T extends Held> {
 
   /** Sets a label for people who look at the lock, of at most 256 bytes. */
   public LockRequest<T> owner(String owner) {
-    return with("owner", Checks.owner(owner).isEmpty() ? null : owner);
+    return with("owner", Checks.owner(owner));
   }
 
   /** Attaches maps, collections, strings, numbers and booleans: at most 1,024 bytes as JSON. */
@@ -165,7 +165,7 @@ public final class LockRequest<T extends Held> {
 
   /** Like {@link #acquire}, but waits without a limit by default. The lock is a leadership. */
   public T elect() {
-    return target.acquire(patientParams());
+    return target.acquire(with("standby", true).patientParams());
   }
 
   /**
@@ -243,10 +243,9 @@ public final class LockRequest<T extends Held> {
     return with("mode", mode);
   }
 
-  /** A null value removes the field. */
   private LockRequest<T> with(String field, Object value) {
     Map<String, Object> changed = new LinkedHashMap<>(params.fields());
-    changed.compute(field, (name, old) -> value);
+    changed.put(field, value);
     return new LockRequest<>(target, params.withFields(changed));
   }
 }

@@ -82,12 +82,6 @@ record Message(Map<String, Object> fields) {
     return status() == 410;
   }
 
-  /** Returns whether the request was rejected because of this field. */
-  boolean rejects(String field) {
-    return code().equals("bad_request")
-        && list("errors").stream().anyMatch(one -> one.string("pointer").endsWith("/" + field));
-  }
-
   HoldfastException toException() {
     var message = new StringBuilder(code());
     if (has("detail")) {

@@ -10,7 +10,7 @@ import javax.net.ssl.SSLContext;
 
 /**
  * What {@link Holdfast.Builder} has collected. A null {@code tls} is the JVM's default, and an
- * empty {@code clusterId} is not pinned.
+ * empty {@code clusterId} is not pinned. A null {@code owner} stands for the {@link ProcessOwner}.
  */
 record Settings(
     List<Endpoint> endpoints,
@@ -30,13 +30,16 @@ record Settings(
     return Math.max(timeoutMs, Limits.PATIENCE_MIN_MS);
   }
 
-  /** Returns the fields of a request for a new claim or session. A TTL of 0 is left out. */
+  /**
+   * Returns the fields of a request for a new or adopted claim, or a session. A TTL of 0 is left
+   * out.
+   */
   Map<String, Object> fieldsWithTtl(long claimTtlMs) {
     Map<String, Object> fields = new LinkedHashMap<>();
     if (claimTtlMs > 0) {
       fields.put("ttlMs", claimTtlMs);
     }
-    if (!owner.isEmpty()) {
+    if (owner != null) {
       fields.put("owner", owner);
     }
     return fields;

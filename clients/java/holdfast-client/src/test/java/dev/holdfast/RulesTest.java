@@ -6,7 +6,6 @@ import static org.junit.jupiter.api.Assertions.assertInstanceOf;
 import static org.junit.jupiter.api.Assertions.assertNotEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
-import static org.junit.jupiter.api.Assertions.fail;
 
 import dev.holdfast.internal.Limits;
 import java.time.Duration;
@@ -92,20 +91,6 @@ class RulesTest extends Scripted {
       release.reject(503, "draining");
       server.isDown = true;
       next.next("release");
-    }
-  }
-
-  @Test
-  void aServerThatLacksWhatACallNeedsIsTooOld() throws Exception {
-    var firing = call(() -> client.lock("a").once("monday", lock -> fail()));
-    server.next("acquire").rejectField("firing");
-    assertEquals("server_too_old", firing.error().code());
-    var adopting = call(() -> client.adopt(HANDLE));
-    server.next("adopt").rejectField("op");
-    assertEquals("server_too_old", adopting.error().code());
-    try (var old = new ScriptedServer("holdfast.v1.json");
-        var other = Holdfast.connect(old.url())) {
-      assertEquals("server_too_old", call(() -> other.get("a")).error().code());
     }
   }
 

@@ -56,10 +56,6 @@ final class ScriptedServer extends WebSocketServer implements AutoCloseable {
       send(grantOf(expiresInMs));
     }
 
-    void rejectField(String field) {
-      send(responseOf(400, ",'code':'bad_request','errors':[{'pointer':'/0/" + field + "'}]"));
-    }
-
     String lossEvent() {
       return "{'event':'lost','reason':'forced','lockToken':'" + token() + "'}";
     }
@@ -74,14 +70,10 @@ final class ScriptedServer extends WebSocketServer implements AutoCloseable {
   private final CompletableFuture<Void> started = new CompletableFuture<>();
 
   ScriptedServer() {
-    this(Link.PROTOCOL);
-  }
-
-  ScriptedServer(String protocol) {
     super(
         new InetSocketAddress(InetAddress.getLoopbackAddress(), 0),
         1,
-        List.of(new Draft_6455(List.of(), List.of(new Protocol(protocol)))));
+        List.of(new Draft_6455(List.of(), List.of(new Protocol(Link.PROTOCOL)))));
     setTcpNoDelay(true);
     start();
     started.join();

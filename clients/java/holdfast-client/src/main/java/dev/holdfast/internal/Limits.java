@@ -177,6 +177,14 @@ public final class Limits {
   /** An outage is logged after this time, or after the timeout if that is shorter. */
   public static final long OUTAGE_WARNING_MS = 10_000;
 
+  /** For how many reasons of one outage the client remembers that it has warned. */
+  public static final int OUTAGE_REASONS_MAX = 64;
+
+  public static final int DEFAULT_OWNER_BYTES_MAX = 64;
+
+  /** Of the program's name in the default owner, however long the host name is. */
+  public static final int PROGRAM_BYTES_KEPT = 12;
+
   /** How many locks of a session are being verified at a time. */
   public static final int VERIFYING_LOCKS_MAX = 100;
 
