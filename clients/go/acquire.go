@@ -30,8 +30,18 @@ func (c *Client) TryAcquire(ctx context.Context, name string, options ...Acquire
 }
 
 // Elect is like [Client.Acquire], but waits without a limit by default. The lock is one leadership.
+// The service knows the wait as a standby's, so it raises no alert.
 func (c *Client) Elect(ctx context.Context, name string, options ...AcquireOption) (*Lock, error) {
-	return c.Acquire(ctx, name, append([]AcquireOption{Wait(Forever)}, options...)...)
+	return c.Acquire(ctx, name, forElection(options)...)
+}
+
+// forElection puts the mark last, because a session's first option replaces all earlier ones.
+func forElection(options []AcquireOption) []AcquireOption {
+	standby := func(p *params) error {
+		p.Standby = true
+		return nil
+	}
+	return append(append([]AcquireOption{Wait(Forever)}, options...), standby)
 }
 
 func (c *Client) newAcquire(name string, p params) *acquiring {
@@ -211,10 +221,6 @@ func (a *acquiring) decide(m *message) {
 		a.granted(m)
 	case m.Code == "not_held" && a.Op == "adopt":
 		a.finish(lostError(a.Name, m.Code, nil))
-	case m.isUnknown("firing"):
-		a.end(tooOld("once"))
-	case m.isUnknown("op"):
-		a.end(tooOld(a.Op))
 	case m.Code == "not_held" && time.Now().Before(a.giveUpAt):
 		// An earlier copy was granted, and that claim ended before the client heard of it.
 		a.start(backoffMin)

@@ -79,13 +79,6 @@ func TestAnOlderCopyIsNeverUsedAgain(t *testing.T) {
 	equal(t, len(old.requests["acquire"]), 0)
 }
 
-func TestAServerThatNamesNoClusterIsTooOld(t *testing.T) {
-	t.Parallel()
-	s := newService(t)
-	s.cluster = ""
-	equal(t, await(t, acquireLater(background, s.client())).err.(*Error).Code, "server_too_old")
-}
-
 func TestAServerThatCouldNotServeIsTheLastChoice(t *testing.T) {
 	recent, earlier, far := candidateOf("a", 0, ""), candidateOf("b", 0, ""), candidateOf("c", headStart/2, "")
 	recent.leftAt, earlier.leftAt = epoch, epoch.Add(-time.Second)

@@ -96,10 +96,7 @@ func (c *cluster) learn(report clusterReport) {
 }
 
 func (c *cluster) isReplaced(report clusterReport) bool {
-	if report.restore == nil {
-		return report.isEmbedded && c.restore > 0
-	}
-	return *report.restore < c.restore
+	return report.restore != nil && *report.restore < c.restore
 }
 
 // elect returns the commonest cluster on etcd, or the one cluster of all URLs, or else the zero value.

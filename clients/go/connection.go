@@ -5,6 +5,7 @@ import (
 	"context"
 	"log/slog"
 	"maps"
+	"regexp"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -84,6 +85,7 @@ type connection struct {
 	cancelDial context.CancelFunc // nil: it is not dialing
 	tries      int                // rounds of attempts since a server last worked
 	trouble    *Error             // why no server can be reached; nil while a link works
+	reasons    map[string]bool    // the troubles of this outage that have been logged
 	quiet      time.Duration      // without a message; a pause of this process does not count
 	stalled    *call              // a wait or watch that the server has yet to accept, or nil
 	stalledFor time.Duration
@@ -461,13 +463,20 @@ func (c *connection) dialFailed(ctx context.Context, err *Error) {
 	}
 }
 
+// localAddress differs in each attempt, as in "read tcp 10.0.0.1:51234->10.0.0.2:7420".
+var localAddress = regexp.MustCompile(`\S+->`)
+
+// report warns once of each reason in an outage.
 func (c *connection) report(err *Error) {
-	level := slog.LevelWarn
-	if c.trouble != nil {
+	if c.trouble == nil || len(c.reasons) >= outageReasonsMax {
+		c.reasons = map[string]bool{}
+	}
+	level, reason := slog.LevelWarn, localAddress.ReplaceAllString(err.Message, "")
+	if c.reasons[reason] {
 		level = slog.LevelDebug
 	}
 	c.log.add(level, "reconnecting", "error", err)
-	c.trouble = err
+	c.trouble, c.reasons[reason] = err, true
 }
 
 func (c *connection) read(ctx context.Context, l *link) {

@@ -139,19 +139,8 @@ func ttlPending(name string, pending time.Duration) *Error {
 	return &Error{Code: "ttl_pending", Message: fmt.Sprintf(format, name, pending)}
 }
 
-func tooOld(what string) *Error {
-	return &Error{Code: "server_too_old", Message: "the server is too old for " + what + ": upgrade it to 0.12.0 or later"}
-}
-
-// isUnknown reports whether the server has rejected a field that this client has checked, and so does not
-// know it.
-func (m *message) isUnknown(field string) bool {
-	for _, problem := range m.Errors {
-		if problem.Pointer == "/"+field {
-			return true
-		}
-	}
-	return false
+func tooOld(url string) *Error {
+	return &Error{Code: "server_too_old", Message: "the server is too old for this client: upgrade " + url + " to 0.12.0 or later"}
 }
 
 func closedError() *Error {

@@ -11,7 +11,7 @@ func TestAReleasePassesABacklogOfAcquires(t *testing.T) {
 	client := s.client()
 	acquiring := acquireLater(background, client, TTL(time.Hour))
 	greeting := s.next("ping")
-	greeting.grant(fields{"cluster": s.cluster})
+	greeting.grant(fields{"cluster": s.cluster, "restore": 0})
 	s.next("acquire").grant(nil)
 	lock := mustLock(t, acquiring)
 

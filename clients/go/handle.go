@@ -77,6 +77,7 @@ func (c *Client) adopt(ctx context.Context, handle Handle, options ...AcquireOpt
 		return nil, err
 	}
 	r := request{Op: "adopt", Name: handle.Name, LockToken: handle.LockToken, NewLockToken: newToken(), TTLMs: handle.TTLMs}
+	r.Owner, r.hasOwner = p.Owner, p.hasOwner
 	k := call{request: r, giveUpAt: time.Now().Add(c.conn.timeout)}
 	return c.claim(ctx, &acquiring{call: k, maxHold: p.maxHold})
 }

@@ -25,6 +25,10 @@ const (
 	// defaultGrace is well within the time that supervisors give a process to stop.
 	defaultGrace = 2 * time.Second
 	graceMax     = 24 * time.Hour
+
+	defaultOwnerBytesMax = 64
+	programBytesKept     = 12 // in the default owner, however long the host name is
+	outageReasonsMax     = 64 // that the client remembers having logged
 )
 
 // How long a lock is trusted.

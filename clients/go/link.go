@@ -18,6 +18,8 @@ import (
 type link struct {
 	url    string
 	socket *websocket.Conn
+	// The server is newer than 0.12.0.
+	isCurrent bool
 	// These are set by the response to the first ping.
 	clusterReport
 	openedAt time.Time
@@ -38,7 +40,7 @@ func openLink(ctx context.Context, s *settings, url string) (*link, *Error) {
 		return nil, failure
 	}
 	socket.SetReadLimit(receivedBytesMax)
-	l := &link{url: url, socket: socket, hasUnsent: make(chan struct{}, 1)}
+	l := &link{url: url, socket: socket, isCurrent: socket.Subprotocol() == protocols[0], hasUnsent: make(chan struct{}, 1)}
 	if err := l.greet(ctx); err != nil {
 		socket.CloseNow()
 		return nil, err
@@ -58,8 +60,8 @@ func (l *link) greet(ctx context.Context) *Error {
 		return brokenError(l.url, errors.New("it does not speak Holdfast's protocol"))
 	case messages[0].Code != "":
 		return errorOf(messages[0])
-	case messages[0].Cluster == "":
-		return tooOld("this client")
+	case messages[0].Restore == nil:
+		return tooOld(l.url)
 	}
 	l.clusterReport, l.openedAt = clusterReport{messages[0].Cluster, messages[0].Storage == embedded, messages[0].Restore}, time.Now()
 	l.region, l.load = messages[0].Region, messages[0].Load
@@ -69,7 +71,7 @@ func (l *link) greet(ctx context.Context) *Error {
 // send queues a request. Requests that queue up while a frame is written share the next ones.
 func (l *link) send(r request) {
 	l.mu.Lock()
-	l.unsent.add(r)
+	l.unsent.add(r.forServer(l.isCurrent))
 	l.mu.Unlock()
 	select {
 	case l.hasUnsent <- struct{}{}:

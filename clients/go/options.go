@@ -80,10 +80,11 @@ func Permits(permits int) AcquireOption {
 	}
 }
 
-// Owner sets a label for people who look at the lock, of at most 256 bytes.
+// Owner sets a label for people who look at the lock, of at most 256 bytes. The default names
+// this process, as in "orders@web-2:4711", and "" turns it off.
 func Owner(owner string) AcquireOption {
 	return func(p *params) error {
-		p.Owner = owner
+		p.Owner, p.hasOwner = owner, true
 		return checkString("Owner", owner, ownerBytesMax)
 	}
 }

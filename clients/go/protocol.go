@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// A server that knows only the second protocol names no cluster, which shows that it is too old.
-var protocols = []string{"holdfast.v1.3.json", "holdfast.v1.json"}
+// Every server accepts the last protocol, so one that is too old gets as far as the check of its first response.
+var protocols = []string{"holdfast.v1.4.json", "holdfast.v1.3.json", "holdfast.v1.json"}
 
 // request is a request of the JSON protocol.
 type request struct {
@@ -32,6 +32,9 @@ type request struct {
 	Outcome      string          `json:"outcome,omitempty"`
 	Owner        string          `json:"owner,omitempty"`
 	Metadata     json.RawMessage `json:"metadata,omitempty"`
+	Standby      bool            `json:"standby,omitempty"`
+
+	hasOwner bool // the caller has set Owner, even if to ""
 }
 
 // releaseOf returns the request that ends a claim or a wait, or a session if there is no name.

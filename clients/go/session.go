@@ -27,7 +27,7 @@ func (c *Client) Session(ctx context.Context, options ...AcquireOption) (*Sessio
 	if p.maxHold != nil {
 		return nil, badRequest("a session can't have a MaxHold")
 	}
-	r := request{Op: "session.open", TTLMs: p.TTLMs, Owner: p.Owner}
+	r := request{Op: "session.open", TTLMs: p.TTLMs, Owner: p.Owner, hasOwner: p.hasOwner}
 	claim, err := c.claim(ctx, &acquiring{call: call{request: r, giveUpAt: time.Now().Add(c.conn.timeout)}})
 	if err != nil {
 		return nil, err
@@ -48,12 +48,12 @@ func (s *Session) TryAcquire(ctx context.Context, name string, options ...Acquir
 
 // Elect is [Client.Elect] in the session.
 func (s *Session) Elect(ctx context.Context, name string, options ...AcquireOption) (*Lock, error) {
-	return s.Acquire(ctx, name, append([]AcquireOption{Wait(Forever)}, options...)...)
+	return s.Acquire(ctx, name, forElection(options)...)
 }
 
 // Campaign is [Client.Campaign] in the session. It ends with an error when the session does.
 func (s *Session) Campaign(ctx context.Context, name string, options ...AcquireOption) iter.Seq2[*Lock, error] {
-	return s.claim.client.Campaign(ctx, name, s.bind(append([]AcquireOption{Wait(Forever)}, options...))...)
+	return s.claim.client.Campaign(ctx, name, s.bind(forElection(options))...)
 }
 
 // AcquireAll is [Client.AcquireAll] in the session.
