@@ -50,6 +50,9 @@ export const GROUP_WAIT_UNTIL = Symbol();
 /** The key of an option that only `once` sets: the `firing` and `keepMs` of the acquire's `Params`. */
 export const FIRING = Symbol();
 
+/** The key of an option that elections and `holdfast run` set, for `Params.standby`. */
+export const STANDBY = Symbol();
+
 /**
  * The integer options that are sent to the service as they are, each with its minimum and maximum, in
  * their order on the wire. Validation and both transports are derived from this table.

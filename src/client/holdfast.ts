@@ -82,7 +82,10 @@ export interface HoldfastOptions {
    * names have no prefix.
    */
   readonly place?: string | undefined;
-  /** A human-readable label for all locks of this client, at most 256 bytes. */
+  /**
+   * A human-readable label for all locks of this client, at most 256 bytes. The default names this process, as in
+   * `orders@web-2:4711`. An empty one turns that off.
+   */
   readonly owner?: string | undefined;
   /** The TTL of locks that set none: 1,000–86,400,000 ms. Default 30,000. */
   readonly ttlMs?: number | undefined;
@@ -163,7 +166,7 @@ export class Holdfast extends Locks implements AsyncDisposable {
     const keeper = new Keeper(host, settings, timeoutMs, place);
     const owner = ownerOf(options.owner);
     const defaults: LockDefaults = {
-      params: owner === '' ? PLAIN_PARAMS : { ...PLAIN_PARAMS, owner },
+      params: owner === undefined ? PLAIN_PARAMS : { ...PLAIN_PARAMS, owner },
       ttlMs: ttlOf(options.ttlMs) ?? TTL_MS,
       session: undefined,
       tracer: options.tracer,
@@ -201,7 +204,8 @@ export class Holdfast extends Locks implements AsyncDisposable {
    */
   async adopt(handle: LockHandle, options: AdoptOptions = {}): Promise<Lock> {
     checkOptions('adopt', options, ['maxHoldMs']);
-    return adopt(this.#keeper, handle, durationOf('maxHoldMs', options.maxHoldMs, Infinity));
+    const maxHoldMs = durationOf('maxHoldMs', options.maxHoldMs, Infinity);
+    return adopt(this.#keeper, handle, maxHoldMs, this.#defaults.params.owner);
   }
 
   /**

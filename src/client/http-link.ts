@@ -15,7 +15,7 @@ import { INTEGER_OPTIONS } from './acquire-options.ts';
 import { MODES } from './protocol/response.ts';
 import { type ApiKey, currentKey } from './transport/api-key.ts';
 import { BatchQueue } from './transport/batch-queue.ts';
-import type { Call } from './transport/call.ts';
+import { type Call, sentOwnerOf } from './transport/call.ts';
 import * as Op from './protocol/ops.ts';
 import { MOVE, NO_REQUEST } from './protocol/wire.ts';
 import { type HoldfastError, tooOld, UnavailableError } from './errors.ts';
@@ -68,7 +68,6 @@ const STRAGGLER_MS = 1_000;
 const JSON_HEADERS = { 'content-type': 'application/json' };
 const PING: HttpRequest = { method: 'GET', path: '/readyz', field: 'ready' };
 const LOST: JsonResponse = { code: 'outcome_unknown', detail: 'The HTTP request got no response.' };
-const NO_SESSIONS: JsonResponse = { code: 'bad_request' };
 const BAD_NAME: JsonResponse = { code: 'bad_request', detail: 'A name must not be empty, "." or "..".' };
 
 /** The errors for responses that are not Holdfast's and may be due to the path. */
@@ -95,6 +94,7 @@ class HttpLink implements Link {
   cluster: string | undefined;
   storage: string | undefined;
   restore: number | undefined;
+  isCurrent = false;
   readonly #apiKey: ApiKey | undefined;
   /** Pings reuse this key, so that they don't call an `apiKey` function every second. */
   #lastKey: string | undefined;
@@ -128,17 +128,14 @@ class HttpLink implements Link {
     this.#request(PING, Infinity, (status, json) => {
       if (status !== 200) this.#fail(rejectionOf(url, status, JSON.stringify(json)));
       else if (this.cluster) events.opened(this);
-      else this.#fail(tooOld('this client (or a proxy drops the header Holdfast-Cluster)', url));
+      else this.#fail(tooOld(url, 'this client (or a proxy drops the header Holdfast-Cluster)'));
     });
   }
 
   send(calls: readonly Call[]): void {
     const batchesSessions = calls.filter(isForSession).length > SESSIONS_ALONE_MAX;
     for (const call of calls) {
-      // The session would be lost at its first keep-alive.
-      if (call.op === Op.sessionOpen && this.restore === undefined)
-        this.#host.atTurnEnd(() => this.#respond(call.id, 400, NO_SESSIONS));
-      else if (isForSession(call) && !batchesSessions) this.#sendToPath(call);
+      if (isForSession(call) && !batchesSessions) this.#sendToPath(call);
       else if (call.op in BATCHED && call.waitMs === 0) {
         this.#batched.add(call);
         this.#queue.add(call);
@@ -181,7 +178,10 @@ class HttpLink implements Link {
   }
 
   #sendBatch(batch: readonly Call[]): void {
-    const request = batchRequest(batch.map(itemOf), batch.length > 1 ? STRAGGLER_MS : undefined);
+    const request = batchRequest(
+      batch.map((call) => itemOf(call, this.isCurrent)),
+      batch.length > 1 ? STRAGGLER_MS : undefined,
+    );
     this.#request(request, limitMsOf(batch[0]), (status, json) => this.#batchCompleted(batch, status, json));
   }
 
@@ -259,7 +259,7 @@ class HttpLink implements Link {
 
   #sendToPath(call: Call): void {
     const { id, op, name, token } = call;
-    this.#requestFor(call, requestOf(call), limitMsOf(call), (status, json) => {
+    this.#requestFor(call, requestOf(call, this.isCurrent), limitMsOf(call), (status, json) => {
       const granted = op === Op.acquire && status < 300 && json.name;
       if (!granted || granted === wellFormed(name)) return this.#respond(id, status, json);
       // The proxy has changed since the probe. If this release is lost, the other lock expires with its TTL.
@@ -362,10 +362,14 @@ class HttpLink implements Link {
     if (!cluster) return;
     if (cluster !== (this.cluster ??= cluster))
       throw new UnavailableError(`${this.url} leads to cluster ${cluster} now`);
+    // The next link sends the open calls again, without what this server may have rejected.
+    if (this.isCurrent && !report.isCurrent)
+      throw new UnavailableError(`${this.url} leads to an older version now`);
     const mismatch = this.#isOpen && this.#events.reported(report);
     if (mismatch) throw mismatch;
     this.storage = report.storage;
     this.restore = report.restore;
+    this.isCurrent = report.isCurrent === true;
   }
 
   #add(flight: Flight, limitMs: number): void {
@@ -406,12 +410,13 @@ function batchRequest(ops: readonly object[], stragglerMs?: number): HttpRequest
   return { method: 'POST', path: '/v1/batch', body: { ops, stragglerMs }, field: 'results' };
 }
 
-function itemOf(call: Call): object {
-  return { op: BATCHED[call.op], ...(isForSession(call) ? sessionFieldsOf(call) : fieldsOf(call)) };
+function itemOf(call: Call, isCurrent: boolean): object {
+  return { op: BATCHED[call.op], ...(isForSession(call) ? sessionFieldsOf : fieldsOf)(call, isCurrent) };
 }
 
 /** The fields of a call for JSON, which omits undefined values. */
-function fieldsOf({ op, name, token, ttlMs, waitMs, params }: Call): Record<string, unknown> {
+function fieldsOf(call: Call, isCurrent: boolean): Record<string, unknown> {
+  const { name, token, ttlMs, waitMs, params } = call;
   const fields: Record<string, unknown> = {
     name: wellFormed(name),
     lockToken: params.oldToken || token || undefined,
@@ -420,7 +425,7 @@ function fieldsOf({ op, name, token, ttlMs, waitMs, params }: Call): Record<stri
     waitMs: waitMs || undefined,
     fencingToken: params.fencingToken || undefined,
     metadata: params.metadata ? JSON.parse(params.metadata) : undefined,
-    owner: (op === Op.acquire && params.owner) || undefined,
+    owner: sentOwnerOf(call, isCurrent) || undefined,
     mode: params.mode ? MODES[params.mode] : undefined,
     sessionId: params.sessionId || undefined,
     firing: params.firing || undefined,
@@ -431,13 +436,14 @@ function fieldsOf({ op, name, token, ttlMs, waitMs, params }: Call): Record<stri
   return fields;
 }
 
-function sessionFieldsOf({ op, token, ttlMs, params }: Call): Record<string, unknown> {
+function sessionFieldsOf(call: Call, isCurrent: boolean): Record<string, unknown> {
+  const { op, token, ttlMs } = call;
   if (op !== Op.sessionOpen) return { sessionId: token };
-  return { sessionId: token, ttlMs: ttlMs || undefined, owner: params.owner || undefined };
+  return { sessionId: token, ttlMs: ttlMs || undefined, owner: sentOwnerOf(call, isCurrent) || undefined };
 }
 
 /** Builds the request for a call that has its own path. */
-function requestOf(call: Call): HttpRequest {
+function requestOf(call: Call, isCurrent: boolean): HttpRequest {
   const { op, token, params } = call;
   const lock = lockPath(call.name);
   // Proxies log paths, and the id is a secret.
@@ -450,14 +456,20 @@ function requestOf(call: Call): HttpRequest {
       return { method: 'DELETE', path: `${lock}?${query}`, field: 'released' };
     }
     case Op.sessionOpen:
-      return { method: 'POST', path: '/v1/sessions', body: sessionFieldsOf(call), field: 'expiresInMs' };
+      return {
+        method: 'POST',
+        path: '/v1/sessions',
+        body: sessionFieldsOf(call, isCurrent),
+        field: 'expiresInMs',
+      };
     case Op.sessionKeepAlive:
       return { method: 'PUT', ...session, body: {}, field: 'expiresInMs' };
     case Op.sessionEnd:
       return { method: 'DELETE', ...session };
     default: {
-      const { name: _, ...body } = fieldsOf(call);
-      return { method: 'POST', path: lock, body, field: 'expiresInMs' };
+      const { name: _, ...body } = fieldsOf(call, isCurrent);
+      const headers = params.standby && isCurrent ? { 'holdfast-standby': 'true' } : {};
+      return { method: 'POST', path: lock, headers, body, field: 'expiresInMs' };
     }
   }
 }

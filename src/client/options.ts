@@ -112,8 +112,8 @@ export function tokenOf(token: string): string {
   return textOf('a lock token', token, TOKEN_CHARACTERS_MAX);
 }
 
-export function ownerOf(owner: string | undefined): string {
-  return textOf('owner', owner ?? '', OWNER_CHARACTERS_MAX);
+export function ownerOf(owner: string | undefined): string | undefined {
+  return owner === undefined || owner === null ? undefined : textOf('owner', owner, OWNER_CHARACTERS_MAX);
 }
 
 /** Returns the metadata as JSON, or '' if there is none. The service rejects JSON that is not an object. */

@@ -2,6 +2,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { OpResponse } from '../../src/client/protocol/response.ts';
+import { processOwner } from '../../src/client/process-owner.ts';
 import { Writer } from '../../src/client/protocol/bytes.ts';
 import { Call, PLAIN_PARAMS } from '../../src/client/transport/call.ts';
 import { readResponses, writeCall } from '../../src/client/transport/codec.ts';
@@ -47,7 +48,8 @@ const call = fc
       limit: fc.constant(0),
       permits: fc.constant(0),
       lockDelayMs: fc.integer({ min: 0, max: 300_000 }),
-      owner,
+      owner: fc.option(owner, { nil: undefined }),
+      standby: fc.boolean(),
       metadata: fc.constantFrom('', '{"a":"ü"}'),
       sessionId: fc.constant(''),
       fencingToken: integer,
@@ -58,17 +60,18 @@ const call = fc
     Object.assign(new Call(op, name, token, 0), rest, {
       params:
         op === Op.adopt
-          ? { ...PLAIN_PARAMS, oldToken: `old${token}` }
+          ? { ...PLAIN_PARAMS, oldToken: `old${token}`, owner: params.owner }
           : isPlain && op !== Op.force
             ? PLAIN_PARAMS
-            : { ...PLAIN_PARAMS, ...params },
+            : { ...PLAIN_PARAMS, ...params, standby: params.standby && op === Op.acquire },
     }),
   );
 
 const textOf = (op: ServerOp, at: number, length: number) =>
   Buffer.from(op.bytes.slice(at, at + length)).toString();
 
-function expectUnderstood(op: ServerOp, call: Call): void {
+function expectUnderstood(op: ServerOp, call: Call, isCurrent: boolean): void {
+  const sentOwner = call.params.owner ?? (isCurrent ? processOwner().text : '');
   expect([op.kind, op.id]).toEqual([call.op, call.id]);
   if (call.op === Op.ping || call.op === Op.cancel) return;
   const isSession = call.op >= Op.sessionOpen && call.op <= Op.sessionEnd;
@@ -86,11 +89,13 @@ function expectUnderstood(op: ServerOp, call: Call): void {
   if (call.op === Op.acquire) {
     const { mode, lockDelayMs } = call.params;
     expect([op.mode, op.waitMs, op.lockDelayMs]).toEqual([mode, call.waitMs, lockDelayMs]);
-    expect(textOf(op, op.ownerAt, op.ownerLength)).toBe(call.params.owner);
+    expect(textOf(op, op.ownerAt, op.ownerLength)).toBe(sentOwner);
+    expect(op.isStandby).toBe(isCurrent && call.params.standby);
   }
   if (call.op === Op.adopt) {
     const tokens = [textOf(op, op.tokenAt, op.tokenLength), textOf(op, op.ownerAt, op.ownerLength)];
     expect(tokens).toEqual([call.params.oldToken, call.token]);
+    expect(textOf(op, op.metadataAt, op.metadataLength)).toBe(isCurrent ? sentOwner : '');
   }
   if (call.op === Op.force) expect(textOf(op, op.metadataAt, op.metadataLength)).toBe(call.params.reason);
   if (call.op === Op.force) expect(op.argument).toBe(call.params.fencingToken);
@@ -98,12 +103,12 @@ function expectUnderstood(op: ServerOp, call: Call): void {
 
 test('the server decodes every request that the client encodes', () => {
   fc.assert(
-    fc.property(fc.array(call, { minLength: 1, maxLength: 12 }), (calls) => {
+    fc.property(fc.array(call, { minLength: 1, maxLength: 12 }), fc.boolean(), (calls, isCurrent) => {
       const out = new Writer();
       for (const one of calls) {
         // The service accepts only one token.
         if (one.op === Op.verify) one.params = PLAIN_PARAMS;
-        writeCall(out, one);
+        writeCall(out, one, isCurrent);
       }
       expect(countRequests(out.view, out.length)).toBe(calls.length);
       const op = new ServerOp();
@@ -111,7 +116,7 @@ test('the server decodes every request that the client encodes', () => {
       for (const one of calls) {
         const next = at + out.view.getUint16(at, true);
         expect(parseRequest(out.bytes, out.view, at, op, ANONYMOUS)).toBe('');
-        expectUnderstood(op, one);
+        expectUnderstood(op, one, isCurrent);
         at = next;
       }
     }),

@@ -26,7 +26,7 @@ import type { Keeper } from './keeper.ts';
 import { RenewingClaim } from './renewing-claim.ts';
 import { BoundClaim, type SessionClaim } from './session-claim.ts';
 import { BACKOFF_MS, BACKOFF_MS_MAX } from '../limits.ts';
-import { type AcquireOptions, FIRING, GROUP_WAIT_UNTIL, PACED } from '../acquire-options.ts';
+import { type AcquireOptions, FIRING, GROUP_WAIT_UNTIL, PACED, STANDBY } from '../acquire-options.ts';
 import { checkAcquireOptions, durationOf, paramsOf, ttlOf, warnOnce } from '../options.ts';
 import { makeToken } from './tokens.ts';
 
@@ -57,6 +57,7 @@ export class Acquiring extends Call {
     this.ttlMs = ttlOf(options.ttlMs) ?? ttlMs;
     this.params = paramsOf(options, params);
     if (FIRING in options) this.params = { ...this.params, ...(options[FIRING] as Partial<Params>) };
+    if (STANDBY in options) this.params = { ...this.params, standby: true };
     if (waitMs > 0) this.waitUntil = now + waitMs;
     this.maxHoldMs = durationOf('maxHoldMs', options.maxHoldMs, Infinity);
     if (session && this.maxHoldMs < Infinity) warnOnce('maxHoldMs has no effect in a session.');

@@ -28,7 +28,12 @@ export function renewByToken<T>(
 }
 
 /** Replaces the lock token, so that only one adopter of a handle wins, and no earlier holder can touch the lock. */
-export async function adopt(keeper: Keeper, handle: LockHandle, maxHoldMs: number): Promise<HeldLock> {
+export async function adopt(
+  keeper: Keeper,
+  handle: LockHandle,
+  maxHoldMs: number,
+  owner: string | undefined,
+): Promise<HeldLock> {
   // A string is probably the handle's JSON, which has the lock token, so the message does not show it.
   if (!handle?.lockToken) throw badRequest('adopt needs the object that detach returned, with its lockToken');
   const name = textOf('the name of a lock', handle.name, NAME_CHARACTERS_MAX);
@@ -39,6 +44,7 @@ export async function adopt(keeper: Keeper, handle: LockHandle, maxHoldMs: numbe
     oldToken: tokenOf(handle.lockToken),
     ttlMs: ttlOf(handle.ttlMs),
     maxHoldMs,
+    owner,
     ended: (call: Call, status = Infinity): void => {
       // The exchange may have happened, and then nobody else can release the lock.
       if (status >= 400 && call.sends > (status < 500 ? 1 : 0))

@@ -7,7 +7,7 @@ import { groupOf, type LockGroup } from './group.ts';
 import type { HeldLock } from './held-lock.ts';
 import type { Keeper } from './keeper.ts';
 import type { Lock } from './lock.ts';
-import { type AcquireOptions, OPTION_NAMES } from '../acquire-options.ts';
+import { type AcquireOptions, OPTION_NAMES, STANDBY } from '../acquire-options.ts';
 import { checkAcquireOptions, durationOf, wrong } from '../options.ts';
 import { type Tracer, traced, tracerOf } from '../tracing.ts';
 import { checkWork, using, type UsingOptions, type Work } from './using.ts';
@@ -146,7 +146,8 @@ export class Locks {
    *     for await (const { ended } of holdfast.elect('scheduler', { signal })) await lead(ended);
    */
   elect(name: string, options: AcquireOptions = {}): Promise<Leadership> & AsyncIterable<Leadership> {
-    const stand = () => this.acquire(name, extended(options, { waitMs: options?.waitMs ?? Infinity }));
+    const waiting = { waitMs: options?.waitMs ?? Infinity, [STANDBY]: true };
+    const stand = () => this.acquire(name, extended(options, waiting));
     return elect(stand, options?.signal);
   }
 }

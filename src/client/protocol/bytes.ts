@@ -28,6 +28,13 @@ export class Writer {
     return at + 2;
   }
 
+  /** Appends bytes and returns their number. */
+  append(bytes: Uint8Array): number {
+    this.bytes.set(bytes, this.length);
+    this.length += bytes.length;
+    return bytes.length;
+  }
+
   /**
    * Handles non-ASCII strings. Most strings are short and ASCII, and the loop in `text` is several
    * times faster for those.

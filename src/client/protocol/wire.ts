@@ -3,12 +3,13 @@
  * bundlers can inline them.
  */
 
-/** The client offers the first protocol only to recognize a server that is too old, which selects it. */
-export const FIRST_PROTOCOL = 'holdfast.v1.bin';
-/** The subprotocols that the client offers, the preferred one first. */
-export const PROTOCOLS = ['holdfast.v1.3.bin', FIRST_PROTOCOL];
-/** Offered before them for direct routing: v1.3 with the event ROUTES. */
-export const ROUTED_PROTOCOL = 'holdfast.v1.3.routed.bin';
+/**
+ * The subprotocols that the client offers, the preferred one first. Every server accepts the last one, so its first
+ * response can show that it is too old.
+ */
+export const PROTOCOLS = ['holdfast.v1.4.bin', 'holdfast.v1.3.bin', 'holdfast.v1.bin'];
+/** Offered before them for direct routing: they add the event ROUTES. */
+export const ROUTED_PROTOCOLS = ['holdfast.v1.4.routed.bin', 'holdfast.v1.3.routed.bin'];
 
 /** The id of responses and events that belong to no request. */
 export const NO_REQUEST = 0xffff_ffff;
@@ -29,6 +30,7 @@ export const MOVE = 106;
 export const ROUTES = 107;
 
 // ---- flags of requests
+/** In an adopt: an owner follows the strings. */
 export const HAS_OPTIONAL = 2;
 /** Subscribes this socket to the events that the claim is lost or contended. */
 export const WANTS_EVENTS = 4;
@@ -36,6 +38,8 @@ export const WANTS_EVENTS = 4;
 export const SENT_ONCE = 16;
 /** In an acquire: a firing follows the strings. */
 export const HAS_FIRING = 32;
+/** In an acquire: its wait may last for ever by design. */
+export const STANDBY = 64;
 /** In a release: the outcome of its firing. */
 export const SUCCEEDED = 32;
 export const FAILED = 64;

@@ -7,7 +7,7 @@ import { Multimap } from '../collections/multimap.ts';
 import * as Op from '../protocol/ops.ts';
 import { DECODER, ENCODER } from '../protocol/utf8.ts';
 import { NO_REQUEST, QUEUED } from '../protocol/wire.ts';
-import type { Call } from '../transport/call.ts';
+import { type Call, sentOwnerOf } from '../transport/call.ts';
 import { responseOf } from '../transport/http.ts';
 import type { Link, LinkEvents } from '../transport/link.ts';
 import { Silence } from '../transport/silence.ts';
@@ -157,7 +157,7 @@ class FakeLink implements Link {
   #serve(id: number, call: Call & { readonly maxHoldMs?: number }): void {
     const { op, token, ttlMs, waitMs, maxHoldMs = Infinity } = call;
     const name = asReceived(call.name);
-    const params = { ...call.params, owner: asReceived(call.params.owner) };
+    const params = { ...call.params, owner: asReceived(sentOwnerOf(call, true)) };
     const request = { op, name, token, ttlMs, waitMs, params, listener: this.#listener };
     const respond: Respond = (response) => {
       if (response.status >= 200) this.#withdrawals.delete(id);

@@ -85,7 +85,10 @@ export class MemoryLock {
     this.#permits -= permitsOf(claim.params);
   }
 
-  replaceToken(claim: Claim, token: string): void {
+  /** The adopter replaces an owner that is empty or names a process. */
+  replaceToken(claim: Claim, token: string, adopter: string | undefined): void {
+    if (/^([^@ ]+@[^@: ]+:\d+)?$/.test(claim.params.owner ?? ''))
+      claim.params = { ...claim.params, owner: adopter };
     this.#byToken.delete(claim.token);
     claim.token = token;
     this.#byToken.set(token, claim);
@@ -163,7 +166,7 @@ export class MemoryLock {
   #holderOf({ params, fencingToken, expiry }: Claim): Holder {
     const expiresInMs = leftMsOf(expiry, this.#now());
     return {
-      owner: params.owner,
+      owner: params.owner ?? '',
       fencingToken,
       mode: MODES[params.mode],
       ...(params.permits && { permits: params.permits }),

@@ -2,6 +2,8 @@
 import { INTEGER_OPTIONS, type IntegerOption } from '../acquire-options.ts';
 import type { OpResponse } from '../protocol/response.ts';
 import type { HoldfastError } from '../errors.ts';
+import { processOwner } from '../process-owner.ts';
+import * as Op from '../protocol/ops.ts';
 
 /**
  * The parameters of a request besides name, token, TTL and wait. Calls with the same
@@ -10,7 +12,10 @@ import type { HoldfastError } from '../errors.ts';
 export interface Params extends Readonly<Record<IntegerOption, number>> {
   /** 0 exclusive, 1 shared, 2 semaphore. */
   readonly mode: number;
-  readonly owner: string;
+  /** Undefined stands for the default owner, which a link adds. */
+  readonly owner: string | undefined;
+  /** For an acquire: whether it may wait for ever by design, like the follower in an election. */
+  readonly standby: boolean;
   /** A serialized JSON object, or empty. */
   readonly metadata: string;
   /** Empty if the claim belongs to no session and has its own TTL. */
@@ -33,7 +38,8 @@ export type Outcome = '' | 'succeeded' | 'failed';
 export const PLAIN_PARAMS: Params = {
   ...(Object.fromEntries(INTEGER_OPTIONS.map((name) => [name, 0])) as Record<IntegerOption, number>),
   mode: 0,
-  owner: '',
+  owner: undefined,
+  standby: false,
   metadata: '',
   sessionId: '',
   fencingToken: 0,
@@ -103,6 +109,21 @@ export class Call {
 
   /** Called if there is no response: the call timed out, or no server can be used. */
   failed(_error: HoldfastError): void {}
+}
+
+/**
+ * Returns the owner to send, or undefined for the default one. `isCurrent` is as in `ClusterReport`: 0.12.0 takes no
+ * owner in an adopt, so an adopted lock would keep the default there. A session's locks leave it to their session.
+ */
+export function givenOwnerOf({ op, params }: Call, isCurrent: boolean): string | undefined {
+  if (!isCurrent) return op === Op.adopt ? '' : (params.owner ?? '');
+  return params.owner ?? (params.sessionId ? '' : undefined);
+}
+
+/** Returns the owner to send, as text. */
+export function sentOwnerOf(call: Call, isCurrent: boolean): string {
+  const hasOwner = call.op === Op.acquire || call.op === Op.adopt || call.op === Op.sessionOpen;
+  return hasOwner ? (givenOwnerOf(call, isCurrent) ?? processOwner().text) : '';
 }
 
 /** Whether the server has yet to accept the last copy of a wait or watch. */

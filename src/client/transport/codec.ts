@@ -1,5 +1,5 @@
 /**
- * The client's side of the binary protocol `holdfast.v1.3.bin`. Integers are little-endian, and strings
+ * The client's side of the binary protocol `holdfast.v1.4.bin`. Integers are little-endian, and strings
  * are UTF-8. A frame contains consecutive requests or responses, without padding.
  *
  *   request := size:u16 op:u8 flags:u8 id:u32 body          the bodies: BODIES
@@ -8,7 +8,8 @@
 import { INTEGER_OPTIONS } from '../acquire-options.ts';
 import { type OpResponse, type Holder, MODES } from '../protocol/response.ts';
 import { Reader, TOO_SHORT, type Writer } from '../protocol/bytes.ts';
-import { PLAIN_PARAMS, type Call } from './call.ts';
+import { processOwner } from '../process-owner.ts';
+import { givenOwnerOf, PLAIN_PARAMS, type Call } from './call.ts';
 import * as Op from '../protocol/ops.ts';
 import { codeOf } from '../errors.ts';
 import * as Wire from '../protocol/wire.ts';
@@ -39,8 +40,8 @@ function has(fields: number, field: number): boolean {
   return (fields & field & 0xff) !== 0;
 }
 
-/** Appends the request for this call. */
-export function writeCall(out: Writer, call: Call): void {
+/** Appends the request for this call. `isCurrent` is as in `ClusterReport`. */
+export function writeCall(out: Writer, call: Call, isCurrent = false): void {
   const { params, op } = call;
   const start = out.length;
   let fields = BODIES[op];
@@ -50,8 +51,15 @@ export function writeCall(out: Writer, call: Call): void {
     flags |= Wire.HAS_OPTIONAL;
   }
   if (call.wasAcquireSentOnce) flags |= Wire.SENT_ONCE;
-  writeBody(out, call, fields);
+  if (params.standby && isCurrent) flags |= Wire.STANDBY;
+  writeBody(out, call, fields, isCurrent);
   const { view } = out;
+  if (op === Op.adopt && isCurrent) {
+    flags |= Wire.HAS_OPTIONAL;
+    const ownerLength = writeOwner(out, call, isCurrent);
+    view.setUint16(out.length, ownerLength, true);
+    out.length += 2;
+  }
   if (params.outcome) flags |= params.outcome === 'succeeded' ? Wire.SUCCEEDED : Wire.FAILED;
   if (params.firing) {
     flags |= Wire.HAS_FIRING;
@@ -66,7 +74,14 @@ export function writeCall(out: Writer, call: Call): void {
   view.setUint32(start + 4, call.id, true);
 }
 
-function writeBody(out: Writer, { name, token, ttlMs, waitMs, params }: Call, fields: number): void {
+/** Returns its length in bytes. */
+function writeOwner(out: Writer, call: Call, isCurrent: boolean): number {
+  const owner = givenOwnerOf(call, isCurrent);
+  return owner === undefined ? out.append(processOwner().bytes) : out.text(owner);
+}
+
+function writeBody(out: Writer, call: Call, fields: number, isCurrent: boolean): void {
+  const { name, token, ttlMs, waitMs, params } = call;
   const { view } = out;
   let at = out.length + Wire.HEAD_BYTES;
   let extended = has(fields, Wire.OPTIONAL) ? EXTENDED.length : 0;
@@ -83,7 +98,10 @@ function writeBody(out: Writer, { name, token, ttlMs, waitMs, params }: Call, fi
   if (has(fields, Wire.NAME)) at = out.sizedString(at, name);
   if (params.oldToken) view.setUint8(at++, out.text(params.oldToken));
   if (has(fields, Wire.TOKEN)) view.setUint8(at++, out.text(token));
-  if (has(fields, Wire.OWNER)) at = out.sizedString(at, params.owner);
+  if (has(fields, Wire.OWNER)) {
+    view.setUint16(at, writeOwner(out, call, isCurrent), true);
+    at += 2;
+  }
   if (has(fields, Wire.METADATA)) at = out.sizedString(at, params.metadata);
   if (has(fields, Wire.REASON)) at = out.sizedString(at, params.reason);
   if (has(fields, Wire.OPTIONAL)) {

@@ -3,16 +3,12 @@
  * one sends all open calls again, in the same order and with the same tokens. So nothing
  * takes effect twice.
  *
- *   idle ─call► dialing ─found─► linked ─closed, draining─► dialing
- *                  │               ├─asked to move─► linked, and dialing for one round
- *                  │               └─silent, can't serve─► linked and dialing, until either works
- *                  └─rejected─► idle: every open call fails
- *   only background calls are open ─► resting: the process may exit ─► dialing
- *   no lock or call for IDLE_MS ─► idle
- *   any ─close─► closing: only releases and the renewals of locks in use go on ─► closed
+ * connection-state.ts draws its states. In each of them it may be closing: only releases and the renewals of locks in
+ * use go on then.
  */
 import type { OpResponse } from '../protocol/response.ts';
 import { BackgroundCall, type Call, FinalCall, isThrottled, isUnconfirmed, PLAIN_PARAMS } from './call.ts';
+import { type ConnectionState, type InUse, inUseOf, unservedOf } from './connection-state.ts';
 import { lightest } from './dialing/choice.ts';
 import type { Cluster } from './dialing/cluster.ts';
 import { backoffMs, Dialer, type Servers } from './dialing/dialer.ts';
@@ -41,7 +37,6 @@ import { cannotServe, Delays, isRenewal } from './leaving.ts';
 import type { Link } from './link.ts';
 import { NewSessions } from './calls/new-sessions.ts';
 import { OpenCalls } from './calls/open-calls.ts';
-import { lackOf } from './old-server.ts';
 import * as Op from '../protocol/ops.ts';
 import { StallWarning } from './stall-warning.ts';
 import type { Timer } from '../timers.ts';
@@ -91,23 +86,17 @@ export class Connection {
   readonly #settings: ConnectionSettings;
   readonly #dialer: Dialer;
   readonly #events: ConnectionEvents;
-  #link: Link | undefined;
-  #linkedAt = 0;
+  #state: ConnectionState = { name: 'idle' };
   /** The previous link, while it keeps the positions of its waits. Only its events count. */
   #replaced: { readonly link: Link; readonly timer: Timer } | undefined;
-  /** While the client looks for another server: the call that the current one could not serve. */
-  #leavingFor: Call | undefined;
   #leftAt = -Infinity;
   /** The last two times that the client left a server because of a rejection, oldest first. */
   #rejectedAt = [-Infinity, -Infinity];
   readonly #delays = new Delays();
-  /** When the link was found to be silent; Infinity if it is not. */
-  #silentSince = Infinity;
   readonly #open: OpenCalls;
   readonly #newSessions: NewSessions;
   /** At most FRAME_CALLS. */
   #unsent: Call[] = [];
-  #flow = new FlowControl();
   /** Open calls that pause before they are sent again. */
   readonly #paused = new Map<Call, Timer>();
   #nextId: number;
@@ -118,17 +107,13 @@ export class Connection {
   #activeAt = Infinity;
   /** When the connection rests if only background calls are open. */
   #restAt = 0;
-  /** Whether there has been no new call since the last rest. */
-  #hasRested = false;
   #wasAccepted = false;
   /** When the service began to reject the key. */
   #keyRejectedAt = -Infinity;
   readonly #stallWarning: StallWarning;
   #isClosing = false;
   /** Set while a closing connection waits for its last calls. */
-  #callEnded: (() => void) | undefined;
-  #draining: Promise<void> | undefined;
-  #isClosed = false;
+  #draining: { readonly done: Promise<void>; callEnded(): void } | undefined;
 
   constructor(host: Host, settings: ConnectionSettings, events: ConnectionEvents) {
     this.#host = host;
@@ -140,12 +125,14 @@ export class Connection {
     this.#nextId = host.lastRequestId ?? 0;
     this.#dialer = new Dialer(host, settings, {
       found: (link) => this.#linked(link),
+      failed: (error) => this.#stallWarning.failed(error),
       rejected: (error) => this.#disconnected(error),
       responded: (link, id, response) =>
         link === this.#replaced?.link ? this.#replacedResponded(id, response) : this.#responded(id, response),
       closed: (link, error) => link === this.#link && this.#disconnected(error),
       startedOver: () => {
         this.#dropLink();
+        this.#state = { name: 'dialing', isAfterRest: false };
         events.startedOver();
       },
     });
@@ -158,7 +145,7 @@ export class Connection {
    */
   submit(call: Call, pauseMs = 0): void {
     if (
-      this.#isClosed ||
+      this.#state.name === 'closed' ||
       (this.#isClosing && !isRelease(call) && !(call instanceof BackgroundCall && isRenewal(call)))
     ) {
       this.#host.atTurnEnd(() => call.failed(closedError()));
@@ -166,7 +153,9 @@ export class Connection {
     }
     if (this.#open.size === 0) this.#hangUpIfStale(this.#host.now());
     this.#add(call);
-    this.#hasRested = false;
+    if (this.#state.name === 'resting') this.#state = { name: 'idle' };
+    else if (this.#state.name === 'dialing' && this.#state.isAfterRest)
+      this.#state = { name: 'dialing', isAfterRest: false };
     if (pauseMs === Infinity) call.isDeferred = true;
     else if (pauseMs > 0) this.#pause(call, pauseMs);
     else this.#newSessions.submit(call);
@@ -190,11 +179,11 @@ export class Connection {
     this.#open.delete(call);
     this.#newSessions.settle(call);
     this.#unsent = this.#unsent.filter((one) => one !== call);
-    this.#flow.forget(call);
+    this.#state.flow?.forget(call);
     this.#paused.get(call)?.cancel();
     this.#paused.delete(call);
     this.#link?.forget(call);
-    this.#callEnded?.();
+    this.#draining?.callEnded();
     return call.sends > 0;
   }
 
@@ -241,30 +230,32 @@ export class Connection {
   /** Resolves when the open calls have their responses, or after a short time. */
   drain(): Promise<void> {
     if (this.#open.size === 0) return Promise.resolve();
-    return (this.#draining ??= new Promise((resolve) => {
-      const end = (): void => {
-        timer.cancel();
-        this.#draining = this.#callEnded = undefined;
-        resolve();
-      };
-      const timer = this.#host.after(FINISH_MS, end);
-      this.#callEnded = () => this.#open.size === 0 && end();
-    }));
+    if (this.#draining) return this.#draining.done;
+    let resolve!: () => void;
+    const done = new Promise<void>((settle) => (resolve = settle));
+    const end = (): void => {
+      timer.cancel();
+      this.#draining = undefined;
+      resolve();
+    };
+    const timer = this.#host.after(FINISH_MS, end);
+    this.#draining = { done, callEnded: () => this.#open.size === 0 && end() };
+    return done;
   }
 
   async finish(): Promise<void> {
     await this.drain();
-    this.#isClosed = true;
     this.#ticker?.cancel();
     this.#restTimer?.cancel();
     this.#hangUp();
+    this.#state = { name: 'closed' };
     for (const call of this.#open.all()) this.fail(call, closedError());
   }
 
   // ---- for direct routing
 
   get healthyLink(): Link | undefined {
-    return this.#leavingFor || this.#silentSince < Infinity ? undefined : this.#link;
+    return this.#state.name === 'linked' ? this.#state.link : undefined;
   }
 
   get isBusy(): boolean {
@@ -320,13 +311,13 @@ export class Connection {
     this.#leaveIfReplaced();
     const calls = this.#unsent;
     this.#unsent = [];
-    if (this.#link) this.#send(calls, this.#link);
+    if (this.#state.link) this.#send(calls, this.#state);
     // The next link sends all open calls.
-    else if (calls.length > 0) this.#dialer.dial();
+    else if (calls.length > 0) this.#dial();
   }
 
-  #send(wanted: readonly Call[], link: Link): void {
-    this.#write(link.ping ? this.#flow.admit(wanted) : wanted, link);
+  #send(wanted: readonly Call[], { link, flow }: InUse): void {
+    this.#write(link.ping ? flow.admit(wanted) : wanted, link);
   }
 
   #write(calls: readonly Call[], link: Link): void {
@@ -342,16 +333,17 @@ export class Connection {
       call.silentMs = link.reportsQueued ? 0 : 0 - call.waitMs;
     }
     link.send(calls);
-    while (this.#flow.takePing()) link.ping?.();
+    while (this.#state.flow?.takePing()) link.ping?.();
   }
 
   #responded(id: number, response: OpResponse): void {
     if (response.status === MOVE) return this.#move(response.queueLength);
     if (id === NO_REQUEST) return this.#events.event(response);
-    if (id === PING_ID && this.#link) return this.#write(this.#flow.ponged(), this.#link);
+    const state = this.#state;
+    if (id === PING_ID && state.link) return this.#write(state.flow.ponged(), state.link);
     const call = this.#open.get(id);
     if (call === undefined) return;
-    if (this.#link?.lacksEvents) this.#delays.respondedOverHttp(call);
+    if (state.link?.lacksEvents) this.#delays.respondedOverHttp(call);
     call.silentMs = undefined;
     this.#wasAccepted = true;
     this.#keyRejectedAt = -Infinity;
@@ -361,11 +353,9 @@ export class Connection {
       this.#newSessions.settle(call, true);
       return call.responded(response);
     }
-    const lacking = response.code !== '' && this.#link && lackOf(this.#link, call, response);
-    if (lacking) return this.fail(call, lacking);
     if (response.code === '') {
       if (isRenewal(call)) this.#delays.renewed(call, response.receivedAt);
-      if (call === this.#leavingFor) this.#stay();
+      if (state.link && call === unservedOf(state)) this.#stay(state);
     } else {
       if (response.code === 'overloaded') this.#delays.overloadedAt = this.#host.now();
       if (cannotServe(call, response.code)) this.#leaveForRejection(call);
@@ -374,7 +364,7 @@ export class Connection {
     this.#open.delete(call);
     this.#newSessions.settle(call, true);
     call.responded(response);
-    this.#callEnded?.();
+    this.#draining?.callEnded();
   }
 
   /** Passes on the events that the new link may have missed. */
@@ -403,6 +393,10 @@ export class Connection {
 
   // ---- the link
 
+  get #link(): Link | undefined {
+    return this.#state.link;
+  }
+
   get #trouble(): HoldfastError | undefined {
     return this.cluster.doubt ?? this.#dialer.error;
   }
@@ -414,19 +408,22 @@ export class Connection {
       this.#disconnected(new UnavailableError(`A restore has replaced ${link.url}`));
   }
 
+  #dial(): void {
+    if (this.#state.name === 'closed') return;
+    if (this.#state.name !== 'dialing') this.#state = { name: 'dialing', isAfterRest: false };
+    this.#dialer.dial();
+  }
+
   #linked(link: Link): void {
     this.#closeReplaced();
-    if (this.#link) {
-      this.#keepReplaced(this.#link);
-      this.#link = undefined;
-    }
-    this.#dropLink();
-    this.#link = link;
-    this.#linkedAt = this.#host.now();
+    if (this.#link) this.#keepReplaced(this.#link);
+    this.#endPauses();
+    const state = { name: 'linked', link, linkedAt: this.#host.now(), flow: new FlowControl() } as const;
+    this.#state = state;
     this.#unsent = [];
     link.keepProcess(this.#ticker !== undefined);
     const calls = this.#open.all().filter((call) => !call.isDeferred);
-    this.#send(calls, link);
+    this.#send(calls, state);
     this.#events.linked(link);
   }
 
@@ -440,7 +437,7 @@ export class Connection {
     } else if (this.#open.size > 0 || this.#events.isNeeded()) {
       // With direct routing, an idle connection dials because another is busy. Only a tick can stop that.
       if (!this.#ticker) this.#wake(LINGER_MS);
-      this.#dialer.dial();
+      this.#dial();
     } else this.#dialer.stop();
   }
 
@@ -460,10 +457,11 @@ export class Connection {
 
   #dropLink(): void {
     this.#link?.close();
-    this.#link = undefined;
-    this.#flow = new FlowControl();
-    this.#leavingFor = undefined;
-    this.#silentSince = Infinity;
+    this.#state = { name: 'idle' };
+    this.#endPauses();
+  }
+
+  #endPauses(): void {
     for (const timer of this.#paused.values()) timer.cancel();
     this.#paused.clear();
   }
@@ -472,7 +470,7 @@ export class Connection {
   #keepReplaced(link: Link): void {
     const isMoving = (call: Call): boolean => call.waitUntil > 0 && call.sends > 1 && isUnconfirmed(call);
     const timer = this.#host.after(OVERLAP_MS, () => {
-      const isNeeded = this.#flow.hasBacklog || this.#open.all().some(isMoving);
+      const isNeeded = this.#state.flow?.hasBacklog || this.#open.all().some(isMoving);
       if (isNeeded && link.reportsQueued) this.#keepReplaced(link);
       else this.#closeReplaced();
     });
@@ -506,44 +504,51 @@ export class Connection {
   #leaveForRejection(call: Call): void {
     const now = this.#host.now();
     const [earlier, last] = this.#rejectedAt;
-    if (this.#settings.urls.length < 2 || now - earlier <= LEAVE_INTERVAL_MS || this.#leavingFor) return;
+    if (this.#settings.urls.length < 2 || now - earlier <= LEAVE_INTERVAL_MS || unservedOf(this.#state))
+      return;
     this.#rejectedAt = [last, now];
     this.#leave(call);
   }
 
-  /** The link is kept until a new one is ready, because it may yet serve the call. */
   #leave(call: Call): void {
-    if (!this.#link || this.#leavingFor || this.#silentSince < Infinity) return;
-    this.#leavingFor = call;
+    const state = this.#state;
+    if (state.name !== 'linked') return;
+    this.#state = { ...state, name: 'leaving', unserved: call };
     this.#leftAt = this.#host.now();
-    this.#dialer.leave(this.#link);
+    this.#dialer.leave(state.link);
   }
 
   /** Ends the search for another server. */
-  #stay(): void {
-    this.#leavingFor = undefined;
-    this.#dialer.use(this.#link!);
+  #stay(inUse: InUse): void {
+    this.#state = { name: 'linked', ...inUseOf(inUse) };
+    this.#dialer.use(inUse.link);
   }
 
-  /** A silent server may merely be slow, so its link is kept until a new one is ready. */
   #checkLink(link: Link, isExpecting: boolean, now: number): void {
-    if (!link.check(isExpecting)) {
-      const isIdle = !isExpecting && !this.#events.isNeeded();
-      if (this.#leavingFor ? isIdle || now - this.#leftAt > LEAVE_MS : this.#silentSince < Infinity)
-        this.#stay();
-      this.#silentSince = Infinity;
-      this.#dialer.error = undefined;
-      const delayed = !this.#leavingFor && this.#delays.reasonToLeave(this.#open.active(), now);
-      if (delayed) return this.#leave(delayed);
-      return this.#dialer.measure();
-    }
+    const isSilent = link.check(isExpecting);
+    // Over HTTP, the check may end calls, and so change the state.
+    const state = this.#state;
+    if (!state.link) return;
+    if (!isSilent) return this.#checkSearch(state, isExpecting, now);
     const error = new UnavailableError(`No response from ${link.url}`);
-    if (now - this.#silentSince > this.#settings.patienceMs) return this.#disconnected(error);
-    if (this.#silentSince === Infinity) {
-      this.#silentSince = now;
+    if (state.name !== 'silent') {
+      this.#state = { name: 'silent', ...inUseOf(state), since: now, unserved: unservedOf(state) };
       this.#dialer.error = error;
-    }
+    } else if (now - state.since > this.#settings.patienceMs) return this.#disconnected(error);
     this.#dialer.dial();
+  }
+
+  /** Begins or ends the search for another server while the one in use responds. */
+  #checkSearch(state: ConnectionState & InUse, isExpecting: boolean, now: number): void {
+    const unserved = unservedOf(state);
+    const isIdle = !isExpecting && !this.#events.isNeeded();
+    if (unserved && !isIdle && now - this.#leftAt <= LEAVE_MS)
+      this.#state = { name: 'leaving', ...inUseOf(state), unserved };
+    else if (state.name !== 'linked') this.#stay(state);
+    this.#dialer.error = undefined;
+    const delayed = this.#state.name === 'linked' && this.#delays.reasonToLeave(this.#open.active(), now);
+    if (delayed) this.#leave(delayed);
+    else this.#dialer.measure();
   }
 
   // ---- ticks, which run and keep the process alive while there is something to do
@@ -576,13 +581,14 @@ export class Connection {
     this.#stallWarning.tick(now, this.#trouble, this.#events.isNeeded());
     const isNeeded = this.#events.isNeeded() || wasAwaited || this.#open.awaited > 0;
     if (isNeeded) this.#restAt = Math.max(this.#restAt, now + LINGER_MS);
-    const isStillDown = this.#hasRested && !this.#link && !this.#dialer.hasAttempts;
+    const isStillDown =
+      this.#state.name === 'dialing' && this.#state.isAfterRest && !this.#dialer.hasAttempts;
     if (isNeeded || (isExpecting && now < this.#restAt && !isStillDown)) return;
     this.#ticker?.cancel();
     this.#ticker = undefined;
     if (isExpecting) this.#rest();
     else if (this.#link) this.#hangUpLater(this.#link);
-    else this.#dialer.stop();
+    else this.#hangUp();
   }
 
   /** No timer runs in a frozen serverless function, and its socket may have been dropped meanwhile. */
@@ -612,7 +618,9 @@ export class Connection {
 
   /** Even a single URL may lead to another process next time. */
   #leaveIfOverdue(now: number): void {
-    const overdue = this.#delays.overdue(this.#open.active(), Math.max(this.#linkedAt, this.#leftAt), now);
+    const state = this.#state;
+    if (!state.link) return;
+    const overdue = this.#delays.overdue(this.#open.active(), Math.max(state.linkedAt, this.#leftAt), now);
     if (overdue) this.#leave(overdue);
   }
 
@@ -646,11 +654,12 @@ export class Connection {
   #rest(): void {
     this.#hangUp();
     this.#unsent = [];
-    this.#hasRested = true;
+    this.#state = { name: 'resting' };
     const periodMs = LINGER_AGAIN_MS + REST_MS;
     const restMs = TICK_MS + periodMs - ((this.#host.now() + TICK_MS) % periodMs);
     this.#restTimer = this.#host.after(restMs, () => {
       this.#wake(LINGER_AGAIN_MS);
+      this.#state = { name: 'dialing', isAfterRest: true };
       this.#dialer.dial();
     });
     this.#restTimer.unref?.();

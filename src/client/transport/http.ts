@@ -3,7 +3,7 @@ import { OpResponse, type Holder, type LockState, type Verdict } from '../protoc
 import { sendHttp } from './any-socket.ts';
 import type { HttpResponse, SendHttp } from './web-socket.ts';
 import { type ApiKey, currentKey } from './api-key.ts';
-import { HoldfastError, UnavailableError, unsupportedRuntime } from '../errors.ts';
+import { HoldfastError, tooOld, UnavailableError, unsupportedRuntime } from '../errors.ts';
 
 export interface HttpServer<Key extends ApiKey = string> {
   /** Has no trailing slash. */
@@ -27,10 +27,12 @@ export async function callHttp(
   const cluster = clusterId === undefined ? {} : { 'holdfast-cluster': clusterId };
   const newest = restore ? { 'holdfast-restore': String(restore) } : {};
   try {
-    return await send(url + path, {
+    const response = await send(url + path, {
       ...request,
       headers: { ...headers, ...authorization, ...cluster, ...newest },
     });
+    if (response.cluster && response.restore === undefined) throw tooOld(url);
+    return response;
   } catch (error) {
     if (error instanceof HoldfastError) throw error;
     // Such as "fetch is not defined". A failure of the network is a TypeError.

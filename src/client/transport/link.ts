@@ -12,7 +12,7 @@ import type { Socket, SocketEvents } from './socket.ts';
 import { upkeepFirst } from './upkeep.ts';
 import type { ClusterReport } from './web-socket.ts';
 import { FRAME_BYTES } from '../limits.ts';
-import { FIRST_PROTOCOL, PING_ID, PROTOCOLS, ROUTED_PROTOCOL, ROUTES } from '../protocol/wire.ts';
+import { PING_ID, PROTOCOLS, ROUTED_PROTOCOLS, ROUTES } from '../protocol/wire.ts';
 import { Routes } from '../routing/routes.ts';
 
 export interface LinkEvents {
@@ -74,6 +74,7 @@ export class WebSocketLink implements Link {
   cluster: string | undefined;
   storage: string | undefined;
   restore: number | undefined;
+  isCurrent = false;
   load: number | undefined;
   region: string | undefined;
   /** Until the socket is open: whether to ask for it. */
@@ -117,7 +118,7 @@ export class WebSocketLink implements Link {
     this.#socket?.cork?.(true);
     for (const group of upkeepFirst(calls)) {
       for (const call of group) {
-        writeCall(out, call);
+        writeCall(out, call, this.isCurrent);
         if (out.length >= FRAME_BYTES) this.#flush();
       }
       if (out.length > 0) this.#flush();
@@ -150,16 +151,16 @@ export class WebSocketLink implements Link {
   #connect(apiKey: string | undefined, turn: number): void {
     if (this.#isClosed) return;
     const events: SocketEvents = {
-      opened: (requestId, selected) => {
-        if (selected === FIRST_PROTOCOL) return this.#fail(tooOld('this client', this.url));
-        this.isRouted = selected === ROUTED_PROTOCOL;
+      opened: (requestId, selected = '') => {
+        this.isRouted = ROUTED_PROTOCOLS.includes(selected);
+        this.isCurrent = selected === PROTOCOLS[0] || selected === ROUTED_PROTOCOLS[0];
         this.#requestId = requestId;
         this.ping();
       },
       received: (frame) => this.#received(frame),
       closed: (error) => this.#fail(error),
     };
-    const protocols = this.isRouted ? [ROUTED_PROTOCOL, ...PROTOCOLS] : PROTOCOLS;
+    const protocols = this.isRouted ? [...ROUTED_PROTOCOLS, ...PROTOCOLS] : PROTOCOLS;
     this.#socket = this.#host.openSocket(socketUrl(this.url), apiKey, events, turn, protocols);
   }
 
@@ -195,6 +196,7 @@ export class WebSocketLink implements Link {
 
   /** The first response is that of the ping. */
   #greeted(): void {
+    if (this.#response.restore === undefined) return this.#fail(tooOld(this.url));
     this.#isOpen = true;
     this.cluster = this.#response.token;
     [this.storage, this.region] = this.#response.detail.split(' ');

@@ -41,6 +41,8 @@ export interface ClusterReport {
   readonly storage?: string | undefined;
   /** Rises with each restore of the cluster; 0 if there was none. Servers before 0.12.0 don't report it. */
   readonly restore?: number | undefined;
+  /** Whether the server is newer than 0.12.0, and so knows standbys and the owner in an adopt. */
+  readonly isCurrent?: boolean;
 }
 
 export interface HttpResponse extends ClusterReport {
@@ -68,6 +70,7 @@ export function reportOf(
     cluster: header('holdfast-cluster'),
     storage: header('holdfast-storage'),
     restore: restore === undefined ? undefined : Number(restore),
+    isCurrent: header('holdfast-protocol') !== undefined,
     asksToMove: header('holdfast-move') !== undefined,
   };
 }

@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test } from 'vitest';
-import { PROTOCOLS, ROUTED_PROTOCOL } from '../../../src/client/protocol/wire.ts';
+import { PROTOCOLS, ROUTED_PROTOCOLS } from '../../../src/client/protocol/wire.ts';
 import { Kind } from '../../../src/platform/op.ts';
 import { SLOTS, startRig } from '../rig/rig.ts';
 import { frameOf, open, terminateClients } from '../rig/sockets.ts';
@@ -10,7 +10,7 @@ test('balancing asks no socket with direct routing to move', async () => {
   onTestFinished(rig.stop);
   onTestFinished(terminateClients);
   const asked: number[] = [];
-  for (const protocol of [ROUTED_PROTOCOL, PROTOCOLS[0]]) {
+  for (const protocol of [ROUTED_PROTOCOLS[0], PROTOCOLS[0]]) {
     const client = await open(rig, protocol);
     client.ws.send(frameOf({ kind: Kind.get, name: 'a' }));
     await client.frame();

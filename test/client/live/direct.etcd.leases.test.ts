@@ -11,7 +11,7 @@ import type { Processes } from '../../../harness/servers/processes.ts';
 import { systemHost } from '../../../src/client/host.ts';
 import { Holdfast } from '../../../src/client/index.ts';
 import * as Op from '../../../src/client/protocol/ops.ts';
-import { PROTOCOLS, ROUTED_PROTOCOL, ROUTES } from '../../../src/client/protocol/wire.ts';
+import { PROTOCOLS, ROUTED_PROTOCOLS, ROUTES } from '../../../src/client/protocol/wire.ts';
 import type { OpenSocket } from '../../../src/client/transport/socket.ts';
 import { makeKey } from '../../../src/platform/config/access/keys.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
@@ -86,7 +86,7 @@ describe.skipIf(etcdMissing)('direct routing', () => {
 
   async function protocolFor(key: string): Promise<string> {
     const headers = { authorization: `Bearer ${key}` };
-    const socket = new WebSocket(processes.places[0].wsUrl, [ROUTED_PROTOCOL, ...PROTOCOLS], { headers });
+    const socket = new WebSocket(processes.places[0].wsUrl, [...ROUTED_PROTOCOLS, ...PROTOCOLS], { headers });
     await once(socket, 'open');
     socket.terminate();
     return socket.protocol;
@@ -123,7 +123,7 @@ describe.skipIf(etcdMissing)('direct routing', () => {
 
   test('the hash key needs both the right and the setting', async () => {
     expect([await protocolFor(router.key), await protocolFor(admin.key)]).toEqual([
-      ROUTED_PROTOCOL,
+      ROUTED_PROTOCOLS[0],
       PROTOCOLS[0],
     ]);
     await processes.places[0].kill();

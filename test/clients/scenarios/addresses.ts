@@ -196,7 +196,7 @@ scenario(
   etcdMissing,
 );
 
-scenario('a server with only the first protocol is called too old', async (scene) => {
+scenario('a server whose first response reports no restore is too old', async (scene) => {
   const [tap] = await start(scene, Tap, 1);
   tap.isOldServer = true;
   const client = await open(scene, { urls: [tap.url] });

@@ -58,9 +58,9 @@ export class Cluster {
     return storage === 'etcd' || this.#urls.every((url) => this.#reports.get(url)?.cluster === cluster);
   }
 
-  /** Whether a restore has replaced this server. Processes on etcd share their data, so one that reports no restore is fine. */
-  isReplaced({ restore, storage }: ClusterReport): boolean {
-    return (restore ?? (storage === 'etcd' ? Infinity : 0)) < this.#restore;
+  /** Whether a restore has replaced this server. */
+  isReplaced({ restore = 0 }: ClusterReport): boolean {
+    return restore < this.#restore;
   }
 
   enter(id: string | undefined): void {

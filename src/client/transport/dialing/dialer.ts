@@ -46,6 +46,8 @@ export interface DialerEvents extends Pick<LinkEvents, 'closed'> {
   responded(link: Link, id: number, response: OpResponse): void;
   /** Replaces the link that is in use, if there is one. */
   found(link: Link): void;
+  /** An attempt has failed while no server is in use. */
+  failed(error: HoldfastError): void;
   /** No server accepts this client: `error` is not retryable. */
   rejected(error: HoldfastError): void;
   /** The client has given up its cluster for another. */
@@ -266,7 +268,10 @@ export class Dialer {
     if (isBusyServer(error)) this.#round.foundBusyServer = true;
     // Prefer a retryable error: that server may still accept this client, the others never will.
     if (!round.failure || error.retryable) round.failure = error;
-    if (!this.#used) this.error = round.failure;
+    if (!this.#used) {
+      this.error = round.failure;
+      this.#events.failed(error);
+    }
     this.#chooseLater();
     if (--round.pending > 0) return;
     if (!round.failure.retryable && !this.#used) {
