@@ -70,12 +70,7 @@ export async function history(
   // The state comes first, so that a log that has everything is never behind it.
   const state = await readLock<LockState>(name, '', flags).catch(() => undefined);
   const { revision } = await read(queryOf({ limit: 1, from: NEVER }));
-  if (revision === undefined)
-    throw new CommandError(
-      Exit.unavailable,
-      'the server is too old for --at: upgrade it to the version of this command',
-    );
-  const isBehind = state !== undefined && revision < state.revision;
+  const isBehind = state !== undefined && revision! < state.revision;
   const holdersNow = state?.holders.map(({ fencingToken, mode, permits, owner }) => {
     return {
       fencingToken,

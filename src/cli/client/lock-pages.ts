@@ -1,9 +1,9 @@
 /** Lists locks for `ls` and `force-release`. Unlike the client library, it also finds the owners of their sessions. */
-import { HoldfastError, type LockState } from '../../client/index.ts';
+import type { LockState } from '../../client/index.ts';
 import { Cluster } from '../../client/transport/dialing/cluster.ts';
 import { queryOf, readJson } from '../../client/transport/reading.ts';
 import { withinRateLimit } from './rate-limit.ts';
-import { serversOf, serverTooOld, type ServiceFlags } from './service.ts';
+import { serversOf, type ServiceFlags } from './service.ts';
 
 const PAGE = 1_000;
 
@@ -43,10 +43,7 @@ export async function* lockPages(
   };
   do {
     const page: Page = await attempt(read, cursor === undefined).catch((error: unknown) => {
-      const isUnknown = error instanceof HoldfastError && error.code === 'bad_request';
-      throw isUnknown && error.message.includes('sessionOwners')
-        ? serverTooOld('listing locks')
-        : (cluster.doubt ?? error);
+      throw cluster.doubt ?? error;
     });
     yield page.locks;
     cursor = page.nextCursor ?? undefined;

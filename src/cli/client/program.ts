@@ -456,6 +456,7 @@ holdfast run mail-api --limit 3 -- ./send-mails.sh  # at most three at a time`,
         .argParser(duration(0))
         .default(5_000, '5s'),
     )
+    .option('--standby', 'this command waits as a spare by design, so its wait raises no alert')
     .addOption(
       new Option(
         '--once <key>',

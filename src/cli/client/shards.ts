@@ -4,11 +4,12 @@
  */
 import { createInterface } from 'node:readline/promises';
 import { setTimeout as pause } from 'node:timers/promises';
+import { callHttp } from '../../client/transport/http.ts';
 import { readShardsRequest } from '../../platform/config/shards.ts';
 import { CommandError, Exit } from '../exit.ts';
 import { isTerminal, type Row, printHint, writeJson, writeTable } from './output.ts';
 import { SeenPlan } from './seen-plans.ts';
-import { exitCodeFor, serverTooOld, type ServiceFlags, serviceOf } from './service.ts';
+import { exitCodeFor, explained, type ServiceFlags, serviceOf } from './service.ts';
 import { printable, showDuration } from './text.ts';
 
 export interface ShardsFlags extends ServiceFlags {
@@ -330,45 +331,30 @@ function showBytes(bytes: number): string {
   return bytes < 1024 * 1024 ? `${Math.ceil(bytes / 1024)} KiB` : `${(bytes / 1024 / 1024).toFixed(1)} MiB`;
 }
 
-async function readStatus(flags: ServiceFlags, query: string): Promise<Status> {
-  const now = await request<Status>(flags, 'GET', query);
-  if (!now.cluster || !now.unowned) throw serverTooOld('holdfast shards');
-  return now;
+function readStatus(flags: ServiceFlags, query: string): Promise<Status> {
+  return request(flags, 'GET', query);
 }
 
-async function requestPlan(flags: ServiceFlags, wanted: object): Promise<Planned> {
-  const planned = await request<Planned>(flags, 'POST', '/plan', wanted);
-  if (!planned.notes) throw serverTooOld('holdfast shards');
-  return planned;
+function requestPlan(flags: ServiceFlags, wanted: object): Promise<Planned> {
+  return request(flags, 'POST', '/plan', wanted);
 }
 
 async function request<T>(flags: ServiceFlags, method: string, path: string, body?: object): Promise<T> {
-  const { url, apiKey, clusterId } = serviceOf(flags);
-  let response: Response;
-  try {
-    response = await fetch(`${url}/v1/shards${path}`, {
-      method,
-      headers: {
-        ...(apiKey !== undefined && { authorization: `Bearer ${apiKey}` }),
-        ...(clusterId !== undefined && { 'holdfast-cluster': clusterId }),
-        ...(body !== undefined && { 'content-type': 'application/json' }),
-      },
-      ...(body !== undefined && { body: JSON.stringify(body) }),
-    });
-  } catch (error) {
-    const { cause, message } = error as Error;
-    const why = cause instanceof Error ? cause.message : message;
-    throw new CommandError(Exit.unavailable, `${url} does not respond: ${why}`);
-  }
-  const text = await response.text();
-  if (response.ok) return JSON.parse(text) as T;
+  const content = body && { headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) };
+  const { status, text } = await callHttp(serviceOf(flags), `/v1/shards${path}`, {
+    method,
+    ...content,
+  }).catch((error: unknown) => {
+    throw explained(error);
+  });
+  if (status >= 200 && status < 300) return JSON.parse(text) as T;
   let problem: { code?: string; detail?: string } = {};
   try {
     problem = JSON.parse(text) as typeof problem;
   } catch {
     // The response came from a proxy, not from the service.
   }
-  const { code = `http_${response.status}`, detail = text.slice(0, 200) } = problem;
+  const { code = `http_${status}`, detail = text.slice(0, 200) } = problem;
   const advice =
     code === 'shards_changed' && (path === '/plan' || path === '/apply') ? `: ${CHANGED_ADVICE}` : '';
   throw new CommandError(exitCodeFor(code), detail + advice, { cause: { code } });

@@ -1,10 +1,10 @@
 /** `holdfast top`: the locks that are most contended, held longest, or acquired most often. */
 import { setTimeout as pause } from 'node:timers/promises';
-import type { HoldfastError, Holder } from '../../client/index.ts';
+import type { Holder } from '../../client/index.ts';
 import { queryOf, readJson } from '../../client/transport/reading.ts';
 import { clipped, type Layout } from './fitting.ts';
 import { isTerminal, type Row, terminalWidth, textOf, writeJson, writeTable } from './output.ts';
-import { serversOf, serverTooOld, type ServiceFlags } from './service.ts';
+import { serversOf, type ServiceFlags } from './service.ts';
 import { type Held, showHeld } from './text.ts';
 
 export interface TopFlags extends ServiceFlags {
@@ -62,9 +62,7 @@ const CLEAR = '\u001b[2J';
 /** Refreshes until it is interrupted in a terminal; otherwise prints once. */
 export async function top(flags: TopFlags): Promise<void> {
   const isLive = isTerminal() && !flags.json;
-  const first = await busiest(flags).catch((error: HoldfastError) => {
-    throw error.code === 'not_found' ? serverTooOld('holdfast top') : error;
-  });
+  const first = await busiest(flags);
   if (isLive) process.stdout.write(CLEAR);
   const show = (all: readonly Shown[], warning: string): boolean => {
     if (isLive) process.stdout.write(screenOf(all, warning, flags));

@@ -1,6 +1,7 @@
 /** Waits until it is the turn of `holdfast run`, and says whom it waits for. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { type Holdfast, HoldfastError, type Lock, UnavailableError } from '../../../client/index.ts';
+import { STANDBY } from '../../../client/acquire-options.ts';
 import { acquireFiring } from '../../../client/once.ts';
 import { defaultOwner, modeOf } from '../service.ts';
 import { quoted } from '../text.ts';
@@ -9,6 +10,7 @@ export interface TurnFlags {
   /** In milliseconds, like all durations in these flags. */
   readonly ttl: number;
   readonly wait?: number;
+  readonly standby?: boolean;
   readonly shared?: boolean;
   readonly limit?: number;
   readonly permits?: number;
@@ -48,7 +50,8 @@ export async function awaitTurn(
     }
     const waitMs = wait ?? (keep === undefined ? Infinity : 0);
     if (waitMs === Infinity) void abortIfUnreachable(client, name, 0, ended);
-    const acquiring = client.acquire(name, { ...options, waitMs, mode, limit, permits, signal });
+    const mark = flags.standby && { [STANDBY]: true };
+    const acquiring = client.acquire(name, { ...options, ...mark, waitMs, mode, limit, permits, signal });
     if (waitMs > 0) void announceWait(client, name, signal, say);
     return await acquiring;
   } finally {

@@ -4,7 +4,7 @@ import { HoldfastError } from '../../../client/errors.ts';
 import { readJson } from '../../../client/transport/reading.ts';
 import { CommandError, Exit } from '../../exit.ts';
 import { writeJson } from '../output.ts';
-import { noticeLine, serversOf, serverTooOld, type Service, type ServiceFlags } from '../service.ts';
+import { noticeLine, serversOf, type Service, type ServiceFlags } from '../service.ts';
 import { printable, showDuration } from '../text.ts';
 import { reasonsToWait, type Reports } from './reasons.ts';
 
@@ -70,7 +70,6 @@ async function sample(servers: readonly Service[], deadline: number, needsCopies
       readJson<Reports['activity']>(servers, '/v1/activity?scope=cluster', timeoutMs),
       readJson<Reports['moves']>(servers, '/v1/shards?brief=true', timeoutMs),
     ]);
-    if (!cluster.pending) throw serverTooOld('holdfast wait');
     return { cluster, reasons: reasonsToWait({ cluster, activity, moves }, needsCopies) };
   } catch (error) {
     if (!(error instanceof HoldfastError && error.retryable)) throw error;
