@@ -117,10 +117,11 @@ function stoppingProgramOf(guide: string): string {
 
 /**
  * Three replicas run the recipe for Spring through both changes of the clocks, and the first attempt of each
- * firing fails. Then Spring itself schedules a replica that starts hours after a firing.
+ * firing fails. Then Spring itself schedules a replica that starts hours after a firing. While that stands by,
+ * the application's other task must go on.
  */
-function scheduledProgramOf(recipes: string): string {
-  const recipe = /^### With Spring$.*?^```java\n(.*?)^```/ms.exec(recipes)![1];
+function scheduledProgramOf(example: string): string {
+  const recipe = example.replace('private final ExecutorService', 'final ExecutorService');
   return `package nightly;
     import java.time.*; import java.util.*; import org.springframework.context.annotation.*;
     ${recipe.replace('Clock.system(', '((InstantSource) () -> Reports.now).withZone(')}
@@ -129,6 +130,8 @@ function scheduledProgramOf(recipes: string): string {
       static volatile Instant now;
       static final Set<LocalDateTime> tried = new HashSet<>();
       static final java.util.concurrent.Semaphore sent = new java.util.concurrent.Semaphore(0);
+      static final java.util.concurrent.Semaphore ticks = new java.util.concurrent.Semaphore(0);
+      @Scheduled(fixedDelay = 20) void tick() { ticks.release(); }
       static void send(LocalDateTime due, Object lock) {
         if (tried.add(due)) throw new IllegalStateException();
         System.out.println(due + " at " + now);
@@ -141,9 +144,11 @@ function scheduledProgramOf(recipes: string): string {
           var replicas = List.of(new NightlyReport(client), new NightlyReport(client), new NightlyReport(client));
           for (int step = 0; step < 2 * 24 * 6; step++, now = now.plusSeconds(600)) {
             for (var replica : replicas) {
-              try { replica.sendIfDue(); } catch (IllegalStateException firstAttempt) {}
+              replica.sendIfDue();
+              replica.executor.submit(() -> {}).get();
             }
           }
+          for (var replica : replicas) replica.destroy();
         }
         now = Instant.parse("2027-12-01T09:00:00Z");
         tried.add(LocalDateTime.parse("2027-12-01T02:30"));
@@ -151,7 +156,12 @@ function scheduledProgramOf(recipes: string): string {
         var spring = new AnnotationConfigApplicationContext();
         spring.registerBean(Holdfast.class, () -> client);
         spring.register(Reports.class, NightlyReport.class);
-        spring.refresh();
+        try (var other = client.lock("report").acquire()) {
+          spring.refresh();
+          while (client.get("report").queueLength() == 0) Thread.sleep(20);
+          ticks.drainPermits();
+          ticks.acquire(3);
+        }
         sent.acquire();
         spring.close();
       }
@@ -185,8 +195,8 @@ describe.skipIf(javaMissing).concurrent('Java', () => {
     await writeFile(join(folder.path, 'shop/Jobs.java'), stoppingProgramOf(guide));
     await writeFile(join(folder.path, 'Guide.java'), programOf(guide));
     await mkdir(join(folder.path, 'nightly'));
-    const recipes = await readFile(join(ROOT, 'docs/guides/recipes.md'), 'utf8');
-    await writeFile(join(folder.path, 'nightly/Reports.java'), scheduledProgramOf(recipes));
+    const example = await readFile(join(ROOT, 'examples/jobs/NightlyReport.java'), 'utf8');
+    await writeFile(join(folder.path, 'nightly/Reports.java'), scheduledProgramOf(example));
     await run(folder.path, [
       ...java,
       'com.sun.tools.javac.Main',
@@ -218,7 +228,7 @@ describe.skipIf(javaMissing).concurrent('Java', () => {
     ]);
   });
 
-  test("the recipe for Spring runs each day's firing once, in summer time too and after a late start", async () => {
+  test("the recipe for Spring runs each day's firing once, in summer time too and after a late start, and stalls no other task", async () => {
     expect((await run(folder.path, [...java, 'nightly.Reports', server.url])).trim().split('\n')).toEqual([
       '2027-03-28T02:30 at 2027-03-28T01:00:00Z',
       '2027-03-29T02:30 at 2027-03-29T00:30:00Z',

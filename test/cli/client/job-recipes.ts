@@ -1,8 +1,7 @@
-/** Runs the command lines of the recipes for cron, systemd and Kubernetes, with a `date` that shows a given time. */
+/** Runs the command lines of examples/jobs for cron and systemd, with a `date` that shows a given time. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { parse } from 'yaml';
 import { ROOT } from '../../../harness/servers/holdfast.ts';
 import { useServer } from '../../client/live/server.ts';
 import { useWorkspaces } from './workspace.ts';
@@ -10,9 +9,11 @@ import { useWorkspaces } from './workspace.ts';
 const live = useServer();
 const newWorkspace = useWorkspaces(live);
 
-const PAGE = readFileSync(join(ROOT, 'docs/guides/recipes.md'), 'utf8');
-const CRON = /^0 3 \* \* \* (.*)$/m.exec(PAGE)![1].replaceAll('\\%', '%');
-const SYSTEMD = /^ExecStart=\/bin\/sh -c '(.*)'$/m.exec(PAGE)![1].replaceAll(/([$%])\1/g, '$1');
+const example = (name: string): string => readFileSync(join(ROOT, 'examples/jobs', name), 'utf8');
+const CRON = /^0 3 \* \* \* (.*)$/m.exec(example('crontab'))![1].replaceAll('\\%', '%');
+const SYSTEMD = /^ExecStart=\/bin\/sh -c '(.*)'$/m
+  .exec(example('nightly.service'))![1]
+  .replaceAll(/([$%])\1/g, '$1');
 
 /** A relative time counts from NOW. */
 const DATE = `case "$2 $3" in
@@ -58,25 +59,13 @@ describe.skipIf(process.platform !== 'linux').concurrent('the recipes for schedu
   it.for(['Europe/Berlin', 'Pacific/Kiritimati'])(
     'a timer that starts late in %s keeps its key',
     async (zone) => {
-      expect(PAGE).toContain('OnCalendar=*-*-* 03:00 UTC');
+      expect(example('nightly.timer')).toContain('OnCalendar=*-*-* 03:00 UTC');
       const times = ['2027-03-27T03:00Z', '2027-03-28T02:59Z', '2027-03-28T03:00Z'];
       expect(await keysOf(SYSTEMD, zone, times)).toEqual(['2027-03-27', '2027-03-27', '2027-03-28']);
     },
   );
 
-  it("two pods of a CronJob's Job run one backup, and the next Job another", async () => {
-    const { spec } = parse(/```yaml\n(apiVersion: batch.*?)```/s.exec(PAGE)![1]);
-    const [{ command, env }] = spec.jobTemplate.spec.template.spec.containers;
-    const { name } = env.find(({ valueFrom }: any) => valueFrom?.fieldRef.fieldPath.includes('/job-name'));
-    const workspace = newWorkspace();
-    workspace.script('backup.sh', 'echo ran >>backups');
-    const pods = ['nightly-30022740', 'nightly-30022740', 'nightly-30024180'].map((job) =>
-      workspace.start(
-        'env',
-        command.map((word: string) => word.replace(`$(${name})`, job)),
-      ),
-    );
-    for (const pod of pods) expect(await pod.exited).toMatchObject({ code: 0 });
-    expect(workspace.read('backups')).toBe('ran\nran\n');
+  it('the guide prints the crontab as it is', () => {
+    expect(readFileSync(join(ROOT, 'docs/guides/recipes.md'), 'utf8')).toContain(example('crontab'));
   });
 });

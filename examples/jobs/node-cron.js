@@ -1,0 +1,17 @@
+// Sends an hourly report from one of several replicas. node-cron 4 logs the error of a run that fails.
+import { Holdfast } from 'holdfast-client';
+import cron from 'node-cron';
+import { sendReport } from './report.js';
+
+const holdfast = new Holdfast({ url: process.env.HOLDFAST_URL, apiKey: process.env.HOLDFAST_API_KEY });
+const task = cron.schedule(
+  '0 * * * *',
+  ({ date }) => holdfast.once('report', date.toISOString(), {}, (lock) => sendReport(date, lock.signal)),
+  { timezone: 'UTC' },
+);
+
+// Ends a standby, and lets a running report finish.
+process.once('SIGTERM', async () => {
+  await task.stop();
+  await holdfast.close({ graceMs: 60_000 });
+});
