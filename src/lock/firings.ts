@@ -2,7 +2,7 @@
  * The rules of firings (table/job-table.ts). A firing's claim is an exclusive claim of the job's lock. Its record
  * changes in the same entry as that claim, so neither is ever committed without the other.
  *
- * Such a claim has RowFlag.keyed. That keeps it off the fast path, which therefore needs no rule of its own.
+ * The claim has RowFlag.keyed, so its token is remembered long after its end, and the fast path leaves it alone.
  */
 import { crc32 } from 'node:zlib';
 import { KindFlag, type Op } from '../platform/op.ts';
@@ -17,6 +17,7 @@ import {
   type FiringOutcome,
   type FiringRecord,
   FIRINGS_RETAINED,
+  type Job,
   type JobTable,
   KEEP_MS_DEFAULT,
 } from './table/job-table.ts';
@@ -26,10 +27,10 @@ import type { WantedFiring } from './waiter.ts';
 const SLOT_STORED_BYTES_MAX = 16 * 2 ** 20;
 
 /**
- * How full the room for records may be for one more. Whoever is likely to fill it stops first: a job with a long
- * history, then new jobs. So a known job with few records still runs.
+ * As the room for records fills, new firings are rejected: from 75 % for jobs with over 100 records, from 87.5 % for
+ * new jobs, and at 100 % for all. The jobs that probably fill it thus stop first.
  */
-const FULLNESS_MAX = { longHistory: 3 / 4, newJob: 7 / 8, other: 1 } as const;
+export const FULLNESS_MAX = { longHistory: 3 / 4, newJob: 7 / 8, other: 1 } as const;
 
 /** A retried release is looked for among this many of the job's newest records. */
 const RELEASES_SEARCHED_MAX = 10_000;
@@ -66,13 +67,22 @@ export function fullnessOf(table: JobTable): number {
   return table.storedBytes / SLOT_STORED_BYTES_MAX;
 }
 
-/** Whether the op's firing can be recorded. A waiter is asked when it is queued, so its grant never fails. */
+/**
+ * Whether the op's firing can be recorded. If not, the rejection is reported. A waiter is checked when it is queued,
+ * so its grant never fails.
+ */
 export function hasRoomFor({ slot: { jobs }, observer }: Decision, op: Op): boolean {
   const job = jobs?.jobs.get(jobKeyOf(op));
   if (job?.find(wantedBy(op).key) !== undefined) return true;
   const fullness = Math.max(observer.jobRoom.fullness(), jobs === undefined ? 0 : fullnessOf(jobs));
-  if (job === undefined) return fullness < FULLNESS_MAX.newJob;
-  return fullness < (job.size > FIRINGS_RETAINED ? FULLNESS_MAX.longHistory : FULLNESS_MAX.other);
+  if (fullness < fullnessMaxOf(job)) return true;
+  observer.jobRoom.rejected(jobKeyOf(op), fullness);
+  return false;
+}
+
+function fullnessMaxOf(job: Job | undefined): number {
+  if (job === undefined) return FULLNESS_MAX.newJob;
+  return job.size > FIRINGS_RETAINED ? FULLNESS_MAX.longHistory : FULLNESS_MAX.other;
 }
 
 /** Records the start of an attempt, after the grant of the claim in `row`. */
@@ -83,6 +93,7 @@ export function beginFiring(decision: Decision, row: number, { key, keepMs }: Wa
   const firing: FiringRecord = {
     key,
     outcome: 'running',
+    isSkipped: false,
     owner: latin1(slot.bytes, slot.ownerAt(row), slot.ownerLength(row)),
     attempts: (slot.jobs?.find(jobKey, key, now)?.attempts ?? 0) + 1,
     number: claim,
@@ -90,8 +101,8 @@ export function beginFiring(decision: Decision, row: number, { key, keepMs }: Wa
     endedAt: 0,
     keepMs,
     keptUntil: 0,
-    claim,
-    token: 0,
+    fencingToken: claim,
+    tokenFingerprint: 0,
   };
   record(decision, jobKey, firing, { why: TrailWhy.started, claim, principal: principalOfRow(slot, row) });
 }
@@ -102,12 +113,12 @@ export function endFiring(decision: Decision, row: number, outcome: Ending): voi
   const firing = slot.jobs?.claimed.get(slot.fencingToken(row));
   if (firing === undefined) return;
   const principal = principalOfRow(slot, row);
-  const token = fingerprintOf(slot.bytes, slot.tokenAt(row), slot.tokenLength(row), principal);
-  const unclaimed = { ...firing, claim: 0, token };
+  const tokenFingerprint = fingerprintOf(slot.bytes, slot.tokenAt(row), slot.tokenLength(row), principal);
+  const unclaimed = { ...firing, fencingToken: 0, tokenFingerprint, endedAt: endTimeOf(decision, firing) };
   // An admin has skipped it meanwhile, and a success is final.
   if (firing.outcome === 'succeeded') return record(decision, firing.job.key, unclaimed, undefined);
-  const event = { why: WHY_OF_ENDING[outcome], claim: firing.claim, principal };
-  record(decision, firing.job.key, ended(decision, unclaimed, outcome), event);
+  const event = { why: WHY_OF_ENDING[outcome], claim: firing.fencingToken, principal };
+  record(decision, firing.job.key, withOutcome(decision, unclaimed, outcome), event);
 }
 
 const WHY_OF_ENDING = { succeeded: TrailWhy.succeeded, failed: TrailWhy.failed, lost: TrailWhy.firingLost };
@@ -124,26 +135,30 @@ export function reportedBy(op: Op): 'succeeded' | 'failed' | undefined {
  */
 export function reportLate(decision: Decision, op: Op, outcome: 'succeeded' | 'failed'): boolean {
   const principal = latin1(op.bytes, op.principalAt, op.principalLength);
-  const token = fingerprintOf(op.bytes, op.tokenAt, op.tokenLength, principal);
+  const wanted = fingerprintOf(op.bytes, op.tokenAt, op.tokenLength, principal);
   let firing = decision.slot.jobs?.jobs.get(jobKeyOf(op))?.newest;
-  for (let left = RELEASES_SEARCHED_MAX; left > 0 && firing !== undefined && firing.token !== token; left--)
+  for (
+    let left = RELEASES_SEARCHED_MAX;
+    left > 0 && firing !== undefined && firing.tokenFingerprint !== wanted;
+    left--
+  )
     firing = firing.older;
-  if (firing?.token !== token) return false;
+  if (firing?.tokenFingerprint !== wanted) return false;
   if (firing.outcome !== 'lost' || outcome !== 'succeeded') return firing.outcome === outcome;
   const event = { why: TrailWhy.succeeded, claim: firing.number, principal };
-  record(decision, firing.job.key, ended(decision, firing, outcome), event);
+  const late = { ...firing, endedAt: endTimeOf(decision, firing) };
+  record(decision, firing.job.key, withOutcome(decision, late, outcome), event);
   return true;
 }
 
 /** The record with this outcome. Its keep begins now. */
-export function ended(decision: Decision, firing: FiringRecord, outcome: Ending): FiringRecord {
+export function withOutcome(decision: Decision, firing: FiringRecord, outcome: Ending): FiringRecord {
   // The clock shows whole ms, so it may be almost one behind.
   const keptFrom = (decision.slot.jobs?.clockAt(decision.now) ?? 0) + 1;
-  const endedAt = Math.max(firing.startedAt, wallMsOf(decision));
-  return { ...firing, outcome, endedAt, keptUntil: keptFrom + (firing.keepMs || KEEP_MS_DEFAULT) };
+  return { ...firing, outcome, keptUntil: keptFrom + (firing.keepMs || KEEP_MS_DEFAULT) };
 }
 
-/** Stores a record. An event with an outcome also counts for the job. */
+/** Stores a record. An event with an outcome also counts for the job, but a skip never hides another's failure. */
 export function record(
   decision: Decision,
   key: string,
@@ -154,12 +169,15 @@ export function record(
   const isNew = slot.jobs === undefined;
   const table = slot.jobTable();
   if (isNew) table.startClock(now);
-  let { lastSuccessAt = 0, failures = 0 } = table.jobs.get(key) ?? {};
-  if (event !== undefined && firing.outcome === 'succeeded') lastSuccessAt = firing.endedAt;
-  else if (event !== undefined && firing.outcome !== 'running') failures++;
+  const job = table.jobs.get(key);
+  let { lastSuccessAt = 0, failures = 0 } = job ?? {};
+  if (event?.why === TrailWhy.succeeded) lastSuccessAt = firing.endedAt;
+  else if (event?.why === TrailWhy.failed || event?.why === TrailWhy.firingLost) failures++;
+  else if (event?.why === TrailWhy.skipped && (!job?.isFailing || job.latestAttempt?.key === firing.key))
+    lastSuccessAt = wallMsOf(decision);
   const { memoryBytes, storedBytes } = table;
   changeJobs(decision, { kind: 'recorded', job: { key, lastSuccessAt, failures }, firing }, event);
-  observer.jobRoom.grew(table.memoryBytes - memoryBytes, table.storedBytes - storedBytes);
+  observer.jobRoom.changed(table.memoryBytes - memoryBytes, table.storedBytes - storedBytes);
 }
 
 /** Writes the effect, with the running time until now, and applies it. */
@@ -177,7 +195,11 @@ export function changeJobs(
 }
 
 export function wallMsOf({ observer }: Decision): number {
-  return Math.max(1, Math.floor(observer.jobRoom.wallMs()));
+  return Math.max(1, Math.floor(observer.wallMs()));
+}
+
+export function endTimeOf(decision: Decision, { startedAt }: FiringRecord): number {
+  return Math.max(startedAt, wallMsOf(decision));
 }
 
 function keyOfRow(slot: Slot, row: number): string {

@@ -1,7 +1,7 @@
-/** What time does to the records of a slot: it drops old ones, and is itself stored now and then. */
+/** Deletes expired firing records, and periodically stores the running time by which they expire. */
 import type { Decision } from './decision.ts';
 import { changeJobs } from './firings.ts';
-import { type FiringRecord, FIRINGS_RETAINED, type JobTable } from './table/job-table.ts';
+import { type Firing, FIRINGS_RETAINED, type JobTable } from './table/job-table.ts';
 
 /** A crash loses at most this share of a run, and of a keep, within these bounds. */
 const UNSAVED_SHARE = 0.1;
@@ -9,9 +9,13 @@ const UNSAVED_MS = { min: 500, max: 600_000 } as const;
 
 export type Sweeping = Pick<Decision, 'slot' | 'effects' | 'now'>;
 
-/** Whether the record may go when room is short: everything but a claim's, and a success within its keep. */
-export function isSpare({ claim, outcome, keptUntil }: FiringRecord, clockMs: number): boolean {
-  return claim === 0 && (outcome !== 'succeeded' || keptUntil <= clockMs);
+/**
+ * Whether the record may be deleted when room is short. Within its keep, a success must block its firing, and the
+ * job's newest failure must raise its alert.
+ */
+export function isSpare(firing: Firing, clockMs: number, newestFailure: Firing | undefined): boolean {
+  const isNeeded = firing.outcome === 'succeeded' || firing === newestFailure;
+  return firing.fencingToken === 0 && (!isNeeded || firing.keptUntil <= clockMs);
 }
 
 /**
@@ -25,13 +29,17 @@ export function sweepJobs(sweeping: Sweeping, hasSpace: () => boolean, spareUnti
   const clockMs = table.clockAt(sweeping.now);
   table.dueAtMs = table.shortestKeepMs = Infinity;
   for (const job of table.jobs.values()) {
+    const { newestFailure } = job;
     let kept = 0;
     for (let firing = job.newest; firing !== undefined; firing = firing.older) {
-      const isOver = firing.claim === 0 && firing.keptUntil <= clockMs;
+      const isOver = firing.fencingToken === 0 && firing.keptUntil <= clockMs;
       const isRetained = firing.keepMs === 0 && kept < FIRINGS_RETAINED;
-      if ((!isOver || isRetained) && !(firing.endedAt <= spareUntil && isSpare(firing, clockMs))) {
+      if (
+        (!isOver || isRetained) &&
+        !(firing.endedAt <= spareUntil && isSpare(firing, clockMs, newestFailure))
+      ) {
         kept++;
-        if (!isOver && firing.claim === 0) table.expects(firing);
+        if (!isOver && firing.fencingToken === 0) table.expects(firing);
       } else if (hasSpace()) changeJobs(sweeping, { kind: 'dropped', jobKey: job.key, key: firing.key });
       else {
         table.dueAtMs = table.shortestKeepMs = 0;

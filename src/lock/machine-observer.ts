@@ -15,16 +15,18 @@ export type LostEvent = (typeof LostEvent)[keyof typeof LostEvent];
 
 /** What the records of firings need from outside their slot. */
 export interface JobRoom {
-  /** Ms since 1970. */
-  wallMs(): number;
   /** How much of the room for records is in use, from 0 to about 1. */
   fullness(): number;
-  /** An op has changed records, and their size by this much. */
-  grew(memoryBytes: number, storedBytes: number): void;
+  /** An op has changed records. The arguments are by how much they have grown. */
+  changed(memoryBytes: number, storedBytes: number): void;
+  /** A firing of this job was rejected for lack of room. */
+  rejected(jobKey: string, fullness: number): void;
 }
 
 export interface MachineObserver {
   readonly jobRoom: JobRoom;
+  /** Ms since 1970, for the times that the records of firings show. */
+  wallMs(): number;
   /**
    * A waiter was granted the lock. Its TTL starts when the open round has been
    * committed: the worker then arms the row, as after an op with `armable`. A claim

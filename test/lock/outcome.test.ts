@@ -7,7 +7,8 @@ import type { MachineObserver } from '../../src/lock/machine-observer.ts';
 import { opOf, type OpWords } from './op-words.ts';
 
 const NOBODY: MachineObserver = {
-  jobRoom: { wallMs: () => 0, fullness: () => 0, grew() {} },
+  jobRoom: { fullness: () => 0, changed() {}, rejected() {} },
+  wallMs: () => 0,
   granted() {},
   rejected() {},
   lost() {},

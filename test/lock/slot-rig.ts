@@ -196,7 +196,8 @@ export class SlotRig {
   wallOffsetMs = 1_800_000_000_000;
 
   readonly observer: MachineObserver = {
-    jobRoom: { wallMs: () => this.now + this.wallOffsetMs, fullness: () => this.fullness, grew: () => {} },
+    jobRoom: { fullness: () => this.fullness, changed() {}, rejected() {} },
+    wallMs: () => this.now + this.wallOffsetMs,
     granted: (slot, row, waiter) => {
       this.notifications.push({ what: 'granted', of: waiter.attempt, more: slot.claims.fencingToken(row) });
       this.willArm(row);

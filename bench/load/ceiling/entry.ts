@@ -17,7 +17,8 @@ const TTL_MS = 30_000;
 
 /** An observer that ignores all events: a benchmark has no waiters or listeners. */
 export const DEAF: MachineObserver = {
-  jobRoom: { wallMs: () => 0, fullness: () => 0, grew() {} },
+  jobRoom: { fullness: () => 0, changed() {}, rejected() {} },
+  wallMs: () => 0,
   granted() {},
   rejected() {},
   lost() {},

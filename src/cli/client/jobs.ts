@@ -19,6 +19,7 @@ export interface SkipFlags extends ServiceFlags {
 interface Firing {
   readonly key: string;
   readonly outcome: string;
+  readonly skipped: boolean;
   readonly owner: string;
   readonly startedAt: string;
   readonly endedAt: string | null;
@@ -79,13 +80,13 @@ export async function reset(name: string, key: string, flags: ServiceFlags): Pro
 export async function skip(name: string, key: string, flags: SkipFlags): Promise<void> {
   await new JobRoutes(flags).change(name, 'skip', { key, keepMs: flags.keep });
   if (flags.json) writeJson({ name, key });
-  else if (isTerminal()) process.stdout.write(`The firing ${quoted(key)} is marked as done.\n`);
+  else if (isTerminal()) process.stdout.write(`The firing ${quoted(key)} is skipped.\n`);
 }
 
-function rowOf({ key, outcome, owner, startedAt, endedAt, attempts }: Firing): Row {
+function rowOf({ key, outcome, skipped, owner, startedAt, endedAt, attempts }: Firing): Row {
   const hasRun = endedAt !== null && attempts > 0;
   const took = hasRun ? showDuration(Date.parse(endedAt) - Date.parse(startedAt)) : '';
-  return [key, outcome, owner, startedAt, took, String(attempts)];
+  return [key, skipped ? 'skipped' : outcome, owner, startedAt, took, String(attempts)];
 }
 
 function pathOf(name: string): string {

@@ -8,14 +8,14 @@ export const FIRING_COLUMNS = ['Outcome', 'Started', '#Duration', 'Ran on', '#At
 
 /** @param now until when a running firing is counted, in ms since 1970 */
 export function FiringCells({ firing, now }: { readonly firing: Firing; readonly now: number }) {
-  const { outcome, owner, startedAt, endedAt, attempts } = firing;
+  const { outcome, skipped, owner, startedAt, endedAt, attempts } = firing;
   const hasRun = attempts > 0;
   const ms = Math.max(0, (endedAt === null ? now : Date.parse(endedAt)) - Date.parse(startedAt));
-  const tone = hasFailed(firing) ? 'bad' : outcome === 'succeeded' && hasRun ? 'good' : undefined;
+  const tone = hasFailed(firing) ? 'bad' : outcome === 'succeeded' && !skipped ? 'good' : undefined;
   return (
     <>
       <td>
-        <b class={tone}>{hasRun ? outcome : 'skipped'}</b>
+        <b class={tone}>{skipped ? 'skipped' : outcome}</b>
         {!hasRun && owner !== '' && (
           <>
             {' '}

@@ -17,13 +17,14 @@ const EVERY_MS = 2_000;
 /** The key is the verb of the API's route. */
 const ACTIONS = {
   reset: { label: 'Reset', done: 'was reset, and can run again.' },
-  skip: { label: 'Skip', done: 'is marked as succeeded.' },
+  skip: { label: 'Skip', done: 'is skipped.' },
 } as const;
 
 interface Change {
   readonly action: keyof typeof ACTIONS;
-  /** As it was when the dialog opened. */
-  readonly firing: Firing;
+  readonly key: string;
+  /** The record as it was when the dialog opened. Undefined for a key that the admin has typed. */
+  readonly shown?: Firing;
 }
 
 export function JobPage({ name, mayChange }: { readonly name: string; readonly mayChange: boolean }) {
@@ -39,6 +40,7 @@ export function JobPage({ name, mayChange }: { readonly name: string; readonly m
       <p>
         A job. <a href={linkToLock(name)}>Its lock</a> shows who runs it or waits for it, and its history.
       </p>
+      {mayChange && <SkipForm onSubmit={(key) => setChange({ action: 'skip', key })} />}
       <Result>{report}</Result>
       <Loaded live={firings} what="the firings" isPaused={firings.isPaused}>
         {({ items }) =>
@@ -67,6 +69,30 @@ export function JobPage({ name, mayChange }: { readonly name: string; readonly m
   );
 }
 
+function SkipForm({ onSubmit }: { readonly onSubmit: (key: string) => void }) {
+  const [key, setKey] = useState('');
+  const submit = (event: Event): void => {
+    event.preventDefault();
+    onSubmit(key);
+  };
+  return (
+    <form class="search" onSubmit={submit}>
+      <label class="grows">
+        Key of a firing to skip
+        <input
+          type="text"
+          required
+          autocomplete="off"
+          spellcheck={false}
+          value={key}
+          onInput={(event) => setKey(event.currentTarget.value)}
+        />
+      </label>
+      <button type="submit">Skip a firing…</button>
+    </form>
+  );
+}
+
 interface FiringTableProps {
   readonly firings: readonly Firing[];
   readonly now: number;
@@ -79,7 +105,7 @@ function FiringTable({ firings, now, onChange }: FiringTableProps) {
     <button
       type="button"
       aria-label={`${ACTIONS[action].label} ${firing.key}`}
-      onClick={() => onChange!({ action, firing })}
+      onClick={() => onChange!({ action, key: firing.key, shown: firing })}
     >
       {ACTIONS[action].label}…
     </button>
@@ -97,7 +123,7 @@ function FiringTable({ firings, now, onChange }: FiringTableProps) {
           <FiringCells firing={firing} now={now} />
           {onChange && (
             <td class="action">
-              {firing.outcome !== 'running' && button('reset', firing)}{' '}
+              {firing.endedAt !== null && button('reset', firing)}{' '}
               {firing.outcome !== 'succeeded' && button('skip', firing)}
             </td>
           )}
@@ -115,9 +141,8 @@ interface ChangeDialogProps {
 }
 
 function ChangeDialog({ name, change, onEnd }: ChangeDialogProps) {
-  const { action, firing } = change;
-  const { label, done } = ACTIONS[action];
-  const key = <Name text={firing.key} />;
+  const { label, done } = ACTIONS[change.action];
+  const key = <Name text={change.key} />;
   const report = (
     <p class="good">
       The firing {key} {done}
@@ -139,26 +164,32 @@ function ChangeDialog({ name, change, onEnd }: ChangeDialogProps) {
   );
 }
 
-function consequenceOf({ action, firing: { outcome } }: Change): string {
+function consequenceOf({ action, shown }: Change): string {
+  const outcome = shown?.outcome;
   if (action === 'skip') {
-    const running = outcome === 'running' ? ' The attempt that is running is not stopped.' : '';
-    return `It will count as succeeded, so no client will start it again while its record lasts.${running}`;
+    const mayRun = outcome === undefined || outcome === 'running';
+    return (
+      "It will count as succeeded, so no client will start it while its record lasts: for 24 hours, and then while it is among the job's last 100 and there is room." +
+      (mayRun ? ' An attempt that is running is not stopped.' : '')
+    );
   }
   return outcome === 'succeeded'
     ? 'Its record will be deleted, so the next client that asks for this firing runs it again. Holdfast does not start it.'
     : 'Its record will be deleted. You need not reset it for a retry: a firing that has not succeeded can run again.';
 }
 
-async function apply(name: string, { action, firing }: Change): Promise<void> {
+async function apply(name: string, { action, key, shown }: Change): Promise<void> {
   // The API's reset has no condition, and must not delete a success that the admin hasn't seen. A new attempt is
   // among the newest records. This read also fails if a proxy changes the job's path.
   const { items } = await readFirings(name, '?limit=1000');
-  const current = items.find(({ key }) => key === firing.key) ?? firing;
-  if (current.outcome !== firing.outcome || current.startedAt !== firing.startedAt)
+  const current = items.find((firing) => firing.key === key);
+  if (shown && current && (current.outcome !== shown.outcome || current.startedAt !== shown.startedAt))
     throw new Error(
       `Nothing was changed, because this firing has changed meanwhile. Its outcome is now "${current.outcome}".`,
     );
-  await request(`${jobPath(name)}/${action}`, 'POST', { key: firing.key }).catch((error: Rejection) => {
+  if (action === 'skip' && current?.outcome === 'succeeded' && !current.skipped)
+    throw new Error('Nothing was changed, because this firing has already succeeded.');
+  await request(`${jobPath(name)}/${action}`, 'POST', { key }).catch((error: Rejection) => {
     throw error.code === 'lock_held'
       ? new Error('Nothing was changed, because an attempt is still running.')
       : error;

@@ -82,7 +82,12 @@ function FoundJobs(view: View) {
             <Empty>
               {prefix === '' && cursor === ''
                 ? 'No job has a record. A job appears when a client runs it with once.'
-                : 'No job matches.'}
+                : 'No job matches.'}{' '}
+              {prefix !== '' && (
+                <a href={linkToJob(prefix)}>
+                  Open the job <Name text={prefix} />
+                </a>
+              )}
             </Empty>
           )}
           {!list.rejection && (

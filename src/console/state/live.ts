@@ -1,7 +1,7 @@
 /** Keeps a page's data up to date while the page is visible. */
 import { createContext } from 'preact';
 import { useContext, useEffect, useState } from 'preact/hooks';
-import { Rejection } from './service.ts';
+import { Rejection, serviceTimeAt } from './service.ts';
 
 export interface Live<T> {
   /** The last response, or undefined before the first one. */
@@ -136,8 +136,8 @@ export function elapsedMs({ at, rejection }: Pick<Live<unknown>, 'at' | 'rejecti
   return rejection === undefined ? now - at : 0;
 }
 
-/** Returns `Date.now()` every second, or the time of the response while that is out of date. */
+/** Returns the service's time every second, or that of the response while it is out of date. */
 export function useWallTime({ at, rejection }: Live<unknown>, isPaused = false): number {
-  const ageMs = useNow() - at;
-  return Date.now() - (rejection || isPaused ? ageMs : 0);
+  const now = useNow();
+  return serviceTimeAt(rejection || isPaused ? at : now);
 }

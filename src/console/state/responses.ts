@@ -42,6 +42,7 @@ export interface LockEvent {
 export interface Firing {
   readonly key: string;
   readonly outcome: 'running' | 'succeeded' | 'failed' | 'lost';
+  readonly skipped: boolean;
   /** The owner and the times are those of the latest attempt, or of the skip if there was no attempt. */
   readonly owner: string;
   readonly startedAt: string;

@@ -9,8 +9,12 @@ const TIMEOUT_MS = 15_000;
 const NO_RESPONSE = 'The service does not respond.';
 /** The service's own message tells programs which header to send, and doesn't say what is wrong with a key. */
 const WRONG_KEY = 'The service does not accept this key: it is wrong, has expired or was removed.';
+/** The header `Date` has whole seconds, and is renewed once per second. */
+const DATE_ERROR_MS = 2_000;
 
 let key = '';
+/** The service's time in ms since 1970, less `performance.now()`. */
+let clockOffsetMs = Date.now() - performance.now();
 /** Called when the service rejects the current key. */
 let onKeyRejected = (_why: string): void => {};
 
@@ -21,6 +25,16 @@ export function whenKeyRejected(listener: (why: string) => void): void {
 /** Pass '' to send no key. */
 export function useKey(next: string): void {
   key = next;
+}
+
+/** Converts a `performance.now()` to the service's ms since 1970. The viewer's own clock may be wrong. */
+export function serviceTimeAt(at: number): number {
+  return at + clockOffsetMs;
+}
+
+function followServiceClock(date: string | null): void {
+  const offsetMs = Date.parse(date ?? '') - performance.now();
+  if (Math.abs(offsetMs - clockOffsetMs) > DATE_ERROR_MS) clockOffsetMs = offsetMs;
 }
 
 /** The service rejected the request, or did not respond (status 0). */
@@ -67,6 +81,7 @@ export async function request<T>(
       credentials: 'omit',
       signal: AbortSignal.timeout(TIMEOUT_MS),
     });
+    followServiceClock(response.headers.get('Date'));
     text = await response.text();
   } catch {
     throw new Rejection(0, 'no_response', NO_RESPONSE);

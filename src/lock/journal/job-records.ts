@@ -16,6 +16,8 @@ const LOCK_KEY_BYTES_MAX = LIMITS.namespaceBytesMax + 1 + LIMITS.nameBytesMax;
 /** The latest time that a Date can hold. */
 const TIME_MS_MAX = 8.64e15;
 const VARINT_MAX = Number.MAX_SAFE_INTEGER;
+/** The stored outcome of a firing that was skipped after an attempt. Without an attempt, it is `succeeded`. */
+const SKIPPED = 4;
 
 /** Three strings with their lengths, the outcome, and eleven varints. */
 export const JOB_CHANGE_BYTES_MAX =
@@ -83,31 +85,36 @@ export function readJob(reader: ByteReader): JobRecord {
 export function writeFiring(writer: ByteWriter, firing: FiringRecord): void {
   writeString(writer, firing.key);
   writeString(writer, firing.owner);
-  writer.u8(FIRING_OUTCOMES.indexOf(firing.outcome));
+  writer.u8(firing.isSkipped && firing.attempts > 0 ? SKIPPED : FIRING_OUTCOMES.indexOf(firing.outcome));
   writer.varint(firing.attempts);
   writer.varint(firing.number);
   writer.varint(firing.startedAt);
   writer.varint(firing.endedAt);
   writer.varint(firing.keepMs);
   writer.varint(firing.keptUntil);
-  writer.varint(firing.claim);
-  writer.varint(firing.token);
+  writer.varint(firing.fencingToken);
+  writer.varint(firing.tokenFingerprint);
 }
 
 /** @param counter the number of the slot's latest effect */
 export function readFiring(reader: ByteReader, counter: number): FiringRecord {
+  const key = readFiringKey(reader);
+  const owner = readString(reader, 'ownerLength', 0, LIMITS.ownerBytesMax);
+  const outcome = reader.varint('outcome', 0, SKIPPED);
+  const attempts = reader.varint('attempts', 0, VARINT_MAX);
   return {
-    key: readFiringKey(reader),
-    owner: readString(reader, 'ownerLength', 0, LIMITS.ownerBytesMax),
-    outcome: FIRING_OUTCOMES[reader.varint('outcome', 0, FIRING_OUTCOMES.length - 1)],
-    attempts: reader.varint('attempts', 0, VARINT_MAX),
+    key,
+    owner,
+    outcome: outcome === SKIPPED ? 'succeeded' : FIRING_OUTCOMES[outcome],
+    isSkipped: outcome === SKIPPED || attempts === 0,
+    attempts,
     number: reader.varint('number', 1, counter),
     startedAt: reader.varint('startedAt', 0, TIME_MS_MAX),
     endedAt: reader.varint('endedAt', 0, TIME_MS_MAX),
     keepMs: reader.varint('keepMs', 0, LIMITS.ttlMsMax),
     keptUntil: reader.varint('keptUntil', 0, VARINT_MAX),
-    claim: reader.varint('claim', 0, counter),
-    token: reader.varint('token', 0, VARINT_MAX),
+    fencingToken: reader.varint('claim', 0, counter),
+    tokenFingerprint: reader.varint('token', 0, VARINT_MAX),
   };
 }
 

@@ -7,9 +7,12 @@
  *         │                └───────── granted again ◄──────── failed, lost
  *         └── its keep is over, it is reset, or room is short
  *
+ * An admin's skip leads from every other state to `succeeded`, with `isSkipped`.
+ *
  * Strings have one character per byte. Keeps count on the table's clock, which runs only while a worker serves the
  * slot. So a restart doesn't renew them, and the wall clock can't end them.
  */
+import { Buffer } from 'node:buffer';
 import type { ContendedLock } from './contended-lock.ts';
 
 export const FIRING_OUTCOMES = ['running', 'succeeded', 'failed', 'lost'] as const;
@@ -29,15 +32,17 @@ const FIRING_STORED_BYTES = 40;
 /** A job with fewer records is searched without an index, which would double the memory of most jobs. */
 const INDEXED_FIRINGS_MIN = 16;
 
-/** What is stored about a firing. Owner, times, keep, claim and token are those of its latest attempt. */
+/** What is stored about a firing. Owner, times and tokens are those of its latest attempt, or of a skip without one. */
 export interface FiringRecord {
   readonly key: string;
   readonly outcome: FiringOutcome;
+  /** An admin has marked it as succeeded. Always true if `attempts` is 0. */
+  readonly isSkipped: boolean;
   readonly owner: string;
   readonly attempts: number;
   /** The number of the effect that began the attempt. It orders the records of a job. */
   readonly number: number;
-  /** Ms since 1970, only for display. `endedAt` is 0 while the firing runs. */
+  /** Ms since 1970, only for display. `endedAt` is 0 while the outcome is `running`. */
   readonly startedAt: number;
   readonly endedAt: number;
   /** 0: none was given. */
@@ -45,9 +50,9 @@ export interface FiringRecord {
   /** When the keep ends, on the table's clock. 0 while the firing runs. */
   readonly keptUntil: number;
   /** The fencing token of the claim, or 0 once that has ended. A skipped firing may still have its claim. */
-  readonly claim: number;
+  readonly fencingToken: number;
   /** A fingerprint of the lock token and principal of the ended claim, to recognize a retried release. 0 = none. */
-  readonly token: number;
+  readonly tokenFingerprint: number;
 }
 
 /** What is stored about a job besides its records. */
@@ -58,6 +63,12 @@ export interface JobRecord {
   readonly lastSuccessAt: number;
   /** Attempts that have failed or were lost. */
   readonly failures: number;
+}
+
+/** Decodes the key of a job. The default namespace is undefined. */
+export function splitJobKey(key: string): { namespace: string | undefined; name: string } {
+  const [name, namespace] = Buffer.from(key, 'latin1').toString().split('\0').reverse();
+  return { namespace, name };
 }
 
 /** A record in its job's list. */
@@ -88,7 +99,27 @@ export class Job implements JobRecord {
     return firing;
   }
 
-  /** Inserts the record in the order of the numbers. Its place is nearly always at the end. */
+  /** The newest record that is not a skip without an attempt. If the job is running, this is its record. */
+  get latestAttempt(): Firing | undefined {
+    return firstAttempted(this.newest);
+  }
+
+  /** The newest record that has failed or was lost. */
+  get newestFailure(): Firing | undefined {
+    let firing = this.newest;
+    while (firing?.outcome === 'succeeded' || firing?.outcome === 'running') firing = firing.older;
+    return firing;
+  }
+
+  /** Whether the latest attempt that has ended did not succeed. So a job keeps failing while it runs again. */
+  get isFailing(): boolean {
+    const latest = this.latestAttempt;
+    const ended =
+      latest?.outcome === 'running' && latest.attempts === 1 ? firstAttempted(latest.older) : latest;
+    return ended !== undefined && ended.outcome !== 'succeeded';
+  }
+
+  /** Inserts the record in the order of the numbers. Its position is nearly always at the end. */
   insert(record: FiringRecord): Firing {
     let newer: Firing | undefined;
     let older = this.newest;
@@ -118,22 +149,27 @@ export class Job implements JobRecord {
   }
 }
 
-/** A literal has all its fields inside the object, which a spread has not. */
+function firstAttempted(from: Firing | undefined): Firing | undefined {
+  let firing = from;
+  while (firing?.attempts === 0) firing = firing.older;
+  return firing;
+}
+
+/** Lists the fields instead of spreading them, so that V8 stores them inline. */
 function linked(record: FiringRecord, job: Job, older?: Firing, newer?: Firing): Firing {
-  const { key, outcome, owner, attempts, number, startedAt, endedAt, keepMs, keptUntil, claim, token } =
-    record;
   return {
-    key,
-    outcome,
-    owner,
-    attempts,
-    number,
-    startedAt,
-    endedAt,
-    keepMs,
-    keptUntil,
-    claim,
-    token,
+    key: record.key,
+    outcome: record.outcome,
+    isSkipped: record.isSkipped,
+    owner: record.owner,
+    attempts: record.attempts,
+    number: record.number,
+    startedAt: record.startedAt,
+    endedAt: record.endedAt,
+    keepMs: record.keepMs,
+    keptUntil: record.keptUntil,
+    fencingToken: record.fencingToken,
+    tokenFingerprint: record.tokenFingerprint,
     job,
     older,
     newer,
@@ -181,8 +217,8 @@ export class JobTable {
   }
 
   /** Whether the record's own keep is over, so that it no longer counts although it has not been dropped yet. */
-  isGone({ keepMs, keptUntil, claim }: FiringRecord, now: number): boolean {
-    return keepMs !== 0 && claim === 0 && keptUntil <= this.clockAt(now);
+  isGone({ keepMs, keptUntil, fencingToken }: FiringRecord, now: number): boolean {
+    return keepMs !== 0 && fencingToken === 0 && keptUntil <= this.clockAt(now);
   }
 
   find(jobKey: string, key: string, now: number): Firing | undefined {
@@ -199,9 +235,9 @@ export class JobTable {
     job.failures = failures;
     const firing = job.insert(record);
     this.countFiring(firing, 1);
-    if (firing.claim !== 0) this.claimed.set(firing.claim, firing);
+    if (firing.fencingToken !== 0) this.claimed.set(firing.fencingToken, firing);
     else this.expects(firing);
-    if (job.size > FIRINGS_RETAINED && job.oldest!.claim === 0) this.expects(job.oldest!);
+    if (job.size > FIRINGS_RETAINED && job.oldest!.fencingToken === 0) this.expects(job.oldest!);
   }
 
   /** The end of this record's keep will need a sweep. */
@@ -227,7 +263,7 @@ export class JobTable {
 
   private remove(firing: Firing): void {
     firing.job.remove(firing);
-    this.claimed.delete(firing.claim);
+    this.claimed.delete(firing.fencingToken);
     this.countFiring(firing, -1);
   }
 

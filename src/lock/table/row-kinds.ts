@@ -25,7 +25,7 @@ export const RowFlag = {
   kind: 0x0007,
   /** The mode, as in op.ts, in units of MODE_UNIT. */
   mode: 0x0018,
-  /** The end of this claim is remembered with the keyed tokens. */
+  /** The claim has an Idempotency-Key or a firing. Its end is remembered with the keyed tokens. */
   keyed: 0x0020,
   principal: 0x0040,
   /** The row is or was a waiter with an attached or silent client. */

@@ -38,11 +38,17 @@ export class JobMetrics {
       help: "1 if the job's latest attempt that has ended failed or was lost.",
       ...perJob,
     });
+    const running = new Gauge({
+      name: 'holdfast_job_running_seconds',
+      help: "The age of the job's running attempt; 0 if none is running.",
+      ...perJob,
+    });
     for (const sample of this.samples(sees)) {
       const labels = { lock_namespace: sample.namespace, name: sample.name };
       lastSuccess.set(labels, sample.lastSuccessAt / 1_000);
       failures.inc(labels, sample.failures);
       failing.set(labels, Number(sample.isFailing));
+      running.set(labels, sample.runningSince && Math.max(0, Date.now() - sample.runningSince) / 1_000);
     }
     return registry.metrics();
   }
@@ -58,7 +64,7 @@ export class JobMetrics {
     add('holdfast_firing_records', 'Records of firings, in the slots this process owns.', sum('records'));
     add(
       'holdfast_firing_room_used_ratio',
-      'Use of the room for records in the fullest worker. From 0.75 on, some firings are rejected.',
+      'Use of the fullest limit on records: memory, shard or slot. From 0.75 on, some firings are rejected.',
       Math.max(0, ...reports.map(({ fullness }) => fullness)),
     );
   }
@@ -70,7 +76,7 @@ export class JobMetrics {
       for (const sample of samples) byKey.set(`${sample.namespace}\0${sample.name}`, sample);
     const selection = new JobSelection<JobSample>();
     for (const sample of byKey.values())
-      if (sees(sample.namespace, sample.name)) selection.offer(sample, sample.isFailing, sample.isRecurring);
+      if (sees(sample.namespace, sample.name)) selection.offer(sample, sample.isFailing, sample.isActive);
     return selection.selected();
   }
 }

@@ -11,9 +11,10 @@ const firing = z
   .object({
     key: z.string(),
     outcome: z.enum(['running', 'succeeded', 'failed', 'lost']),
+    skipped: z.boolean().describe('An admin has marked it as succeeded'),
     owner,
     startedAt: time,
-    endedAt: time.nullable().describe('Null while it is running'),
+    endedAt: time.nullable().describe('Null while an attempt is running'),
     attempts: z.int().min(0).describe('How often it has started. 0 if it was skipped instead'),
   })
   .describe('The record of a firing. Its owner and times are those of the latest attempt');

@@ -137,7 +137,7 @@ export class ShardWorker {
 
     this.trail = hasTrail ? new TrailWriter(trailsRenewals) : undefined;
     this.undecided = new UndecidedOps(host.buffers);
-    this.jobRoom = new ShardJobRoom(host, this.space);
+    this.jobRoom = new ShardJobRoom(host, this);
     this.attached = new AttachedClients(host, new Round(this.trail), this.jobRoom);
     this.roundTrips = new RoundTrips(this, host, this.freezer);
     this.intake = new OpIntake(this, host);

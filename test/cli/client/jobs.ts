@@ -53,6 +53,7 @@ describe('holdfast jobs', () => {
     });
     expect(await jobs('skip', ...names)).toMatchObject({ code: 0, stdout: '', stderr: '' });
     expect(await codeOf('-migrate', 'v7')).toBe('already_succeeded');
+    expect((await jobs('show', '--', '-migrate')).stdout).toMatch(/^v7\tskipped\t/);
     expect(await jobs('reset', ...names)).toMatchObject({ code: 0 });
     expect(await codeOf('-migrate', 'v7')).toBeUndefined();
     expect(await jobs('reset', ...names)).toMatchObject({

@@ -46,12 +46,18 @@ export const jobs: Suite = (stage) => {
     const record = {
       key: firing,
       outcome: 'running',
+      skipped: false,
       owner: 'one',
       startedAt: TIME,
       endedAt: null,
       attempts: 1,
     };
     expect((await http.call('GET', jobPath(name))).body).toEqual({ name, firings: [record] });
+    await until(async () => {
+      const metrics = await (await fetch(`${stage.server.url}/metrics`)).text();
+      const [, seconds] = /^holdfast_job_running_seconds.*bericht ü"} (.*)$/m.exec(metrics)!;
+      expect(Number(seconds)).toSatisfy((age: number) => age > 0 && age < 3_600);
+    });
     const second = http.acquire(name, { firing, owner: 'zwei ü', waitMs: 15_000 });
     await until(async () => expect((await http.get(name)).body.queueLength).toBe(1));
     const socket = await JsonSocket.open(stage.server.wsUrl);
@@ -102,6 +108,25 @@ export const jobs: Suite = (stage) => {
     expect((await call('reset')).status).toBe(204);
     expect((await http.acquire('migration', { firing: 'v7' })).status).toBe(201);
     expect((await call('reset')).body.code).toBe('lock_held');
+  });
+
+  test('a skip says so, and hides no other failure', async () => {
+    const { http } = stage;
+    const name = 'skipping';
+    const skip = (key: string): Promise<HttpResponse> =>
+      http.call('POST', `${jobPath(name)}/skip`, { body: { key } });
+    const last = async (): Promise<object> =>
+      (await http.call('GET', `/v1/jobs?prefix=${name}`)).body.jobs[0].last;
+    const { lockToken } = (await http.acquire(name, { firing: 'mon', owner: 'web-1' })).body;
+    await finish(http, name, lockToken, 'failed');
+    const failed = await last();
+    await skip('sun');
+    expect(await last()).toEqual({ ...failed, key: 'mon', outcome: 'failed', skipped: false });
+    await skip('mon');
+    expect((await http.call('GET', jobPath(name))).body.firings).toMatchObject([
+      { key: 'sun', outcome: 'succeeded', skipped: true, attempts: 0 },
+      { ...failed, outcome: 'succeeded', skipped: true },
+    ]);
   });
 
   test.each([

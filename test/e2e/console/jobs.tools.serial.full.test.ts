@@ -51,7 +51,8 @@ test('an admin skips a failed firing, and resets an old success', async () => {
   await page.getByRole('dialog').waitFor();
   expect(await barriersOn(page)).toEqual([]);
   await pressByKeyboard(page.getByRole('dialog').getByRole('button', { name: 'Skip' }));
-  await page.getByText('The firing v60 is marked as succeeded.').waitFor();
+  await page.getByText('The firing v60 is skipped.').waitFor();
+  await page.getByRole('row', { name: /^v60 skipped .* web-1 1 / }).waitFor();
   expect((await scene.http.acquire('db/migrate', { firing: 'v60' })).body.code).toBe('already_succeeded');
 
   await page.getByRole('button', { name: 'Load older firings' }).click();
@@ -59,6 +60,25 @@ test('an admin skips a failed firing, and resets an old success', async () => {
   await page.getByRole('dialog').getByRole('button', { name: 'Reset' }).click();
   await page.getByText('The firing v0 was reset').waitFor();
   await run('db/migrate', 'v0');
+});
+
+test('an admin skips a firing of a job that has no record', async () => {
+  const page = await scene.open('#/jobs?prefix=holiday');
+  await pressByKeyboard(page.getByRole('link', { name: 'Open the job holiday' }));
+  await page.getByLabel('Key of a firing to skip').fill('<b>24.12.');
+  expect(await barriersOn(page)).toEqual([]);
+  await pressByKeyboard(page.getByRole('button', { name: 'Skip a firing' }));
+  await pressByKeyboard(page.getByRole('dialog').getByRole('button', { name: 'Skip' }));
+  await page.getByRole('row', { name: '<b>24.12. skipped' }).waitFor();
+  expect((await scene.http.acquire('holiday', { firing: '<b>24.12.' })).body.code).toBe('already_succeeded');
+});
+
+test("the duration of a running firing ignores the viewer's clock", async () => {
+  await run('import', 'today');
+  const page = await scene.open('#/job/import');
+  await page.clock.setSystemTime(Date.now() + 50 * 3_600_000);
+  await page.reload();
+  expect(await page.getByRole('row', { name: 'today running' }).innerText()).toMatch(/:\d\d\s+[\d.]+ m?s\s/);
 });
 
 test('a reset spares a success that the dialog has not shown', async () => {

@@ -1,6 +1,7 @@
 /** What a worker does with the records of firings over time, in virtual time. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { systemClock } from '../../../src/platform/clock.ts';
+import { Reason } from '../../../src/platform/metrics/general-path.ts';
 import type { JobsReport } from '../../../src/platform/metrics/job-samples.ts';
 import { UpgradeGate } from '../../../src/platform/upgrade-gate.ts';
 import { ShardJobRoom } from '../../../src/worker/ops/jobs/job-room.ts';
@@ -135,17 +136,17 @@ test('a quota counts no records, and does not hide a success', async () => {
 });
 
 describe('with 1 MiB of room', () => {
+  const SMALL = { hasTrail: true, memory: { limitBytes: 32 * MIB, residentBytes: () => 0 } };
+
   async function small(): Promise<{ rig: WorkerRig; a: RigWorker }> {
     const rig = await WorkerRig.begin();
-    const a = rig.start('a', { hasTrail: true, memory: { limitBytes: 32 * MIB, residentBytes: () => 0 } });
+    const a = rig.start('a', SMALL);
     await rig.run(1_000);
     return { rig, a };
   }
 
-  const named = (from: number, count: number, outcome?: 'failed'): WorkerOp[][] =>
-    Array.from({ length: count }, (_, i) =>
-      firing('k', { name: `n${from + i}`, slot: (from + i) % SLOTS }, outcome),
-    );
+  const named = (from: number, count: number): WorkerOp[][] =>
+    Array.from({ length: count }, (_, i) => firing('k', { name: `n${from + i}`, slot: (from + i) % SLOTS }));
 
   test('a flood of names is rejected, while locks and a known job go on', async () => {
     const { rig, a } = await small();
@@ -162,29 +163,87 @@ describe('with 1 MiB of room', () => {
       'job',
       codes.indexOf('quota_exceeded') + 1,
     ]);
+    expect(a.said('log').filter(({ message }) => message.includes('firings are rejected'))).toMatchObject([
+      { level: 'warn', fields: { job: `n${codes.indexOf('quota_exceeded')}` } },
+    ]);
     rig.check();
   });
 
-  test('the oldest spare records make room, and no success within its keep', async () => {
+  test("the oldest spare records make room, but no success and no job's newest failure within its keep", async () => {
     const { rig, a } = await small();
-    await fire(rig, a, firing('mon'));
-    for (let from = 0; from < 3_000; from += 100) {
-      expect(new Set(await fire(rig, a, ...named(from, 100, 'failed')))).toEqual(new Set(['']));
+    await fire(rig, a, firing('mon'), firing('tue', {}, 'failed'), firing('wed', {}, 'failed'));
+    for (let from = 0; from < 4_500; from += 150) {
+      const failures = Array.from({ length: 150 }, (_, i) =>
+        firing(`k${from + i}`, { name: `n${i % 5}`, slot: i % 5 }, 'failed'),
+      );
+      expect(new Set(await fire(rig, a, ...failures))).toEqual(new Set(['']));
       await rig.run(500);
     }
     const kept: boolean[] = [];
-    for (let i = 0; i < 3_000; i += 100) kept.push(await isKnown(a, 'k', `n${i}`, i % SLOTS));
-    expect(kept.map(Number).join('')).toMatch(/^0{19,}1{7,}$/);
-    expect(await isKnown(a, 'mon')).toBe(true);
+    for (let i = 0; i < 4_500; i += 150) kept.push(await isKnown(a, `k${i}`, 'n0', 0));
+    expect(kept.map(Number).join('')).toMatch(/^0{18,}1{7,}$/);
+    expect([await isKnown(a, 'mon'), await isKnown(a, 'tue'), await isKnown(a, 'wed')]).toEqual([
+      true,
+      false,
+      true,
+    ]);
     rig.check();
   });
+
+  test.each(['stops', 'crashes'])(
+    'what fitted still fits when an owner %s, and while it returns',
+    async (how) => {
+      const rig = await WorkerRig.begin();
+      const [a, b, c] = ['a', 'b', 'c'].map((name) => rig.start(name, SMALL));
+      await rig.run(60_000);
+      // One job fills 70 % of each owner's room, so a successor has 140 %.
+      const slots = [a, b, c].map(({ served }) => [...served.keys()][0]);
+      for (const [i, worker] of [a, b, c].entries()) {
+        const keys = Array.from({ length: 1_000 }, (_, key) => String(key).padEnd(440, '.'));
+        expect(
+          new Set(await fire(rig, worker, ...keys.map((key) => firing(key, { slot: slots[i] })))),
+        ).toEqual(new Set(['']));
+      }
+      const codes = new Set<string>();
+      const keepFiring = async (workers: RigWorker[], ms: number): Promise<void> => {
+        for (const end = rig.now + ms; rig.now < end; await rig.run(1_000))
+          for (const worker of workers)
+            for (const slot of slots.filter((one) => worker.served.has(one)))
+              codes.add((await fire(rig, worker, firing(`at ${rig.now}`, { slot, keepMs: 1_000 })))[0]);
+      };
+      if (how === 'stops') void c.worker.leave().then(() => c.worker.stop());
+      else c.killWithLease();
+      await keepFiring([a, b], 20_000);
+      expect(Math.max(reportOf(a)!.records, reportOf(b)!.records)).toBeGreaterThanOrEqual(2_000);
+      await keepFiring([a, b, rig.start('c', SMALL)], 40_000);
+      expect(codes).not.toContain('quota_exceeded');
+      expect(reportOf(a)!.fullness).toBeCloseTo(0.7, 1);
+      rig.check();
+    },
+  );
 });
 
 test("the room stays within a worker's heap, however much memory the machine has", () => {
   const dependencies = { memory: { limitBytes: 2 ** 40, residentBytes: () => 0 } };
-  const shards = [{ jobRoom: { memoryBytes: 512 * MIB } }];
+  const shards = [{ jobRoom: { memoryBytes: 512 * MIB, isStandingIn: false } }];
   const host = { clock: systemClock, workers: 1, dependencies, shards };
-  expect(new ShardJobRoom(host, { shareBytes: Infinity }).fullness()).toBe(1);
+  expect(new ShardJobRoom(host, { space: { shareBytes: Infinity } } as never).fullness()).toBe(1);
+});
+
+test("the reported use of the room includes a slot's own limit", async () => {
+  const { rig, a } = await alone();
+  await fire(rig, a, ...Array.from({ length: 320 }, (_, key) => firing(String(key).padEnd(472, '.'))));
+  await rig.run(1_000);
+  expect(reportOf(a)!.fullness).toBeCloseTo(0.01, 3);
+});
+
+test("a firing's lock is not counted as one with an Idempotency-Key", async () => {
+  const { a } = await alone();
+  const [start] = firing('mon');
+  await a.ask(start);
+  const counted = vi.spyOn(a.worker.host.counters, 'countGeneralPath');
+  await a.ask({ kind: 'renew', slot: SLOT, name: 'job', token: start.token! });
+  expect(counted.mock.calls).toEqual([[Reason.other_op]]);
 });
 
 test('a job is reported as failing until an attempt succeeds', async () => {
@@ -198,8 +257,19 @@ test('a job is reported as failing until an attempt succeeds', async () => {
   await fire(rig, a, firing('mon', { name }, 'failed'));
   const [start, end] = firing('tue', { name });
   const labels = { namespace: 'team', name: 'bericht ü', failures: 1 };
-  expect(await sampleAfter(start)).toMatchObject({ ...labels, isFailing: true, lastSuccessAt: 0 });
+  const runningSince = expect.closeTo(a.clock.wallMs(), -1) as number;
+  expect(await sampleAfter(start)).toMatchObject({
+    ...labels,
+    isFailing: true,
+    lastSuccessAt: 0,
+    runningSince,
+  });
   const endedAt = expect.closeTo(a.clock.wallMs(), -1) as number;
-  expect(await sampleAfter(end)).toMatchObject({ ...labels, isFailing: false, lastSuccessAt: endedAt });
+  expect(await sampleAfter(end)).toMatchObject({
+    ...labels,
+    isFailing: false,
+    lastSuccessAt: endedAt,
+    runningSince: 0,
+  });
   rig.check();
 });

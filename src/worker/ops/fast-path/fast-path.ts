@@ -173,7 +173,7 @@ export class FastPath {
     const row = findRow(arena, table, hash, view, record + KEY, view.getUint16(record + KEY_LENGTH, true));
     const at = row === 0 ? 0 : row - arena.base;
     if (at !== 0) reason = reasonOfRow(arena, at, this.now);
-    if (reason !== NO_REASON) return this.decline(reason);
+    if (reason !== NO_REASON) return this.declineRow(reason, slot, row);
     if (kind === ACQUIRE) return this.acquire(record, slot, arena, table, at);
     if (kind === RELEASE) return this.release(record, slot, arena, table, at);
     if (kind === RENEW) return this.renew(record, slot, arena, at);
@@ -184,6 +184,13 @@ export class FastPath {
   private decline(reason: Reason): false {
     this.reason = reason;
     return false;
+  }
+
+  /** The flags of a row don't tell a firing's claim from one with an Idempotency-Key. */
+  private declineRow(reason: Reason, number: number, row: number): false {
+    if (reason !== Reason.idempotency_key) return this.decline(reason);
+    const { slot } = this.served.owned[number]!;
+    return this.decline(slot.jobs?.claimed.has(slot.fencingToken(row)) ? Reason.other_op : reason);
   }
 
   /** Checks whether the key is watched, or the token belongs to an ended claim with an Idempotency-Key. */

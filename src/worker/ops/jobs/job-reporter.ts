@@ -1,6 +1,5 @@
 /** Sends the main thread what the metrics show about the jobs in one worker's slots of one shard. */
-import { Buffer } from 'node:buffer';
-import type { Job, JobTable } from '../../../lock/table/job-table.ts';
+import { type Job, type JobTable, splitJobKey } from '../../../lock/table/job-table.ts';
 import { type JobSample, JobSelection } from '../../../platform/metrics/job-samples.ts';
 import type { WorkerWith } from '../../shard/dependencies.ts';
 
@@ -19,9 +18,9 @@ export class JobReporter {
     const counts = { jobs: 0, failing: 0, records: 0 };
     for (const table of tables) {
       for (const job of table.jobs.values()) {
-        const hasFailed = isFailing(job);
-        selection.offer(job, hasFailed, job.size > 1);
-        if (hasFailed) counts.failing++;
+        const { isFailing } = job;
+        selection.offer(job, isFailing, isActive(job));
+        if (isFailing) counts.failing++;
       }
       counts.jobs += table.jobs.size;
       counts.records += table.count;
@@ -32,14 +31,25 @@ export class JobReporter {
   }
 }
 
-/** Whether the latest attempt that has ended did not succeed. So a job keeps failing while it runs again. */
-function isFailing({ newest }: Job): boolean {
-  const latest = newest?.outcome === 'running' && newest.attempts === 1 ? newest.older : newest;
-  return latest !== undefined && latest.outcome !== 'succeeded';
+/** When the attempt that holds the job's lock began, or 0. It may have been skipped meanwhile. */
+function runningSince({ latestAttempt }: Job): number {
+  return latestAttempt?.fencingToken ? latestAttempt.startedAt : 0;
 }
 
 function sampleOf(job: Job): JobSample {
-  const { key, lastSuccessAt, failures, size } = job;
-  const [name, namespace = 'default'] = Buffer.from(key, 'latin1').toString().split('\0').reverse();
-  return { namespace, name, lastSuccessAt, failures, isFailing: isFailing(job), isRecurring: size > 1 };
+  const { key, lastSuccessAt, failures, isFailing } = job;
+  const { namespace = 'default', name } = splitJobKey(key);
+  return {
+    namespace,
+    name,
+    lastSuccessAt,
+    failures,
+    isFailing,
+    isActive: isActive(job),
+    runningSince: runningSince(job),
+  };
+}
+
+function isActive(job: Job): boolean {
+  return job.size > 1 || runningSince(job) !== 0;
 }

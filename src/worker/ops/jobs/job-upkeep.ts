@@ -18,6 +18,7 @@ import { JobReporter } from './job-reporter.ts';
 import type { ShardJobRoom } from './job-room.ts';
 
 const CYCLE_MS = 250;
+const WORKERS_COUNTED_EVERY_MS = 1_000;
 /** The records that one step visits: about a millisecond. */
 const STEP_RECORDS = 20_000;
 /** Work that visits all records of a slot or shard is followed by a rest of this long per record. */
@@ -29,7 +30,8 @@ const FULLNESS = { high: 0.5, target: 0.45 } as const;
 /** How many ages are sampled to find the oldest spare records. */
 const AGES_SAMPLED = 4_096;
 
-interface Shard extends ShardWith<'index' | 'ownedSlots'> {
+interface Shard extends ShardWith<'currentTerm' | 'index' | 'ownedSlots'> {
+  readonly ownership: { readonly planner: { ownerOf(slot: number): string | undefined } };
   readonly jobRoom: ShardJobRoom;
   readonly attached: Pick<AttachedClients, 'notifications'>;
   readonly roundTrips: Pick<RoundTrips, 'acceptsOps' | 'slotChanged'>;
@@ -47,8 +49,9 @@ export class JobUpkeep {
   /** The slots with records, as of the start of the cycle, and the number of their records. */
   private slots: OwnedSlot[] = [];
   private records = 0;
+  private reportedFullness = 0;
   /** When each piece of work may run again (monotonic ms). */
-  private readonly dueAt = { cycle: 0, room: 0, report: 0 };
+  private readonly dueAt = { workers: 0, cycle: 0, room: 0, report: 0 };
   private readonly sweepDueAt = new WeakMap<JobTable, number>();
 
   constructor(shard: Shard, host: WorkerWith<'emit' | 'worker'>) {
@@ -62,15 +65,24 @@ export class JobUpkeep {
 
   /** Call before these slots are served. */
   add(slots: readonly OwnedSlot[], now: number): void {
-    for (const { slot } of slots) {
-      slot.jobs?.startClock(now);
-      if (slot.jobs !== undefined) this.shard.jobRoom.grew(slot.jobs.memoryBytes, slot.jobs.storedBytes);
+    const { jobRoom } = this.shard;
+    jobRoom.countWorkers(now);
+    for (const owned of slots) {
+      const { jobs } = owned.slot;
+      if (jobs === undefined) continue;
+      jobs.startClock(now);
+      jobRoom.changed(jobs.memoryBytes, jobs.storedBytes);
+      jobRoom.hasSlotsOfOthers ||= this.isOfAnother(owned);
     }
   }
 
   /** Call at each tick. */
   step(now: number): void {
     this.now = now;
+    if (now >= this.dueAt.workers) {
+      this.dueAt.workers = now + WORKERS_COUNTED_EVERY_MS;
+      this.shard.jobRoom.countWorkers(now);
+    }
     const isNeeded = this.records > 0 || this.shard.jobRoom.hasChanged;
     if (isNeeded && now >= this.dueAt.cycle) this.cycle ??= this.run();
     for (let visited = 0; this.cycle !== undefined && visited < STEP_RECORDS;) {
@@ -88,16 +100,11 @@ export class JobUpkeep {
   }
 
   private *run(): Steps {
-    const { dueAt, shard } = this;
+    const { dueAt } = this;
     this.count();
     for (const owned of this.slots) yield* this.age(owned);
     if (this.now >= dueAt.room) yield* this.makeRoom();
-    if (this.now >= dueAt.report && shard.jobRoom.hasChanged) {
-      shard.jobRoom.hasChanged = false;
-      const tables = this.slots.map(({ slot }) => slot.jobTable());
-      yield* this.reporter.report(tables, shard.jobRoom.fullness());
-      dueAt.report = this.now + this.records * REST_MS_PER_RECORD;
-    }
+    if (this.now >= dueAt.report) yield* this.report();
     dueAt.cycle = this.now + CYCLE_MS;
   }
 
@@ -109,6 +116,24 @@ export class JobUpkeep {
     jobRoom.memoryBytes = sum(this.slots, 'memoryBytes');
     jobRoom.storedBytes = sum(this.slots, 'storedBytes');
     jobRoom.hasChanged ||= this.records !== records;
+    jobRoom.hasSlotsOfOthers = this.slots.some((owned) => this.isOfAnother(owned));
+  }
+
+  private isOfAnother({ slot }: OwnedSlot): boolean {
+    const { ownership, currentTerm } = this.shard;
+    return ownership.planner.ownerOf(slot.number) !== currentTerm?.id;
+  }
+
+  private *report(): Steps {
+    const { jobRoom } = this.shard;
+    const tables = this.slots.map(({ slot }) => slot.jobTable());
+    // Without records no cycle follows, so the use by other shards would stay in the metric.
+    const fullness = tables.length === 0 ? 0 : Math.max(jobRoom.fullness(), ...tables.map(fullnessOf));
+    if (!jobRoom.hasChanged && fullness === this.reportedFullness) return;
+    jobRoom.hasChanged = false;
+    this.reportedFullness = fullness;
+    yield* this.reporter.report(tables, fullness);
+    this.dueAt.report = this.now + this.records * REST_MS_PER_RECORD;
   }
 
   private *age(owned: OwnedSlot): Steps {
@@ -139,9 +164,9 @@ export class JobUpkeep {
     for (const { slot } of slots) {
       const table = slot.jobTable();
       const clockMs = table.clockAt(this.now);
-      for (const job of table.jobs.values())
-        for (let firing = job.oldest; firing !== undefined; firing = firing.newer)
-          if (isSpare(firing, clockMs) && spare++ % stride === 0) ends.push(firing.endedAt);
+      for (const { oldest, newestFailure } of table.jobs.values())
+        for (let firing = oldest; firing !== undefined; firing = firing.newer)
+          if (isSpare(firing, clockMs, newestFailure) && spare++ % stride === 0) ends.push(firing.endedAt);
       yield table.count;
     }
     const excess = Math.ceil((records * (1 - FULLNESS.target / fullness)) / stride);

@@ -5,7 +5,7 @@
 import { Buffer } from 'node:buffer';
 import { jobKeyOf } from '../../../lock/firings.ts';
 import type { Slot } from '../../../lock/slot.ts';
-import type { Firing, FiringRecord, JobTable } from '../../../lock/table/job-table.ts';
+import type { Firing, FiringRecord, Job, JobTable } from '../../../lock/table/job-table.ts';
 import { LIMITS } from '../../../platform/limits.ts';
 import type { Op } from '../../../platform/op.ts';
 import { addJobEntry, beginListPage, endListPage } from '../../../protocol/binary/page.ts';
@@ -76,7 +76,7 @@ export class JobsPage {
     this.covered.push(number);
     this.scanned += table?.jobs.size ?? 0;
     for (const key of table === undefined ? [] : this.firstKeys(number, table, now)) {
-      const last = firstShown(table, table!.jobs.get(key)!.newest, now)!;
+      const last = lastOf(table!, table!.jobs.get(key)!, now);
       this.hasEndedEarly = this.isFull;
       if (this.hasEndedEarly) return;
       addJobEntry(this.bytes, number, Buffer.from(key, 'latin1'), Buffer.from(renderFiring(last), 'latin1'));
@@ -114,6 +114,12 @@ export class JobsPage {
   }
 }
 
+/** The newest record, unless that is a skip which would hide a failed or running attempt. */
+function lastOf(table: JobTable, { latestAttempt: attempt, newest }: Job, now: number): Firing {
+  if (attempt !== undefined && attempt.outcome !== 'succeeded' && !table.isGone(attempt, now)) return attempt;
+  return firstShown(table, newest, now)!;
+}
+
 function firstShown(table: JobTable | undefined, from: Firing | undefined, now: number): Firing | undefined {
   let firing = from;
   while (firing !== undefined && table!.isGone(firing, now)) firing = firing.older;
@@ -121,7 +127,9 @@ function firstShown(table: JobTable | undefined, from: Firing | undefined, now: 
 }
 
 /** JSON with one character per byte of UTF-8, like the record's strings. `JSON.stringify` escapes none above 127. */
-function renderFiring({ key, outcome, owner, startedAt, endedAt, attempts }: FiringRecord): string {
-  const times = { startedAt: new Date(startedAt), endedAt: outcome === 'running' ? null : new Date(endedAt) };
-  return JSON.stringify({ key, outcome, owner, ...times, attempts });
+function renderFiring(firing: FiringRecord): string {
+  const { key, outcome, isSkipped: skipped, owner, attempts } = firing;
+  const startedAt = new Date(firing.startedAt);
+  const endedAt = firing.fencingToken === 0 ? new Date(firing.endedAt) : null;
+  return JSON.stringify({ key, outcome, skipped, owner, startedAt, endedAt, attempts });
 }

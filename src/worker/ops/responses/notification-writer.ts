@@ -30,7 +30,7 @@ import { describeClaim, describeDelay, describeHolder, describeName, describeTok
 import { type Recipient, type Round, ResponseFlag } from './round.ts';
 import { Watches } from './watches.ts';
 
-export interface NotificationHost extends WorkerWith<'counters'> {
+export interface NotificationHost extends WorkerWith<'clock' | 'counters'> {
   readonly activity: Activity;
   readonly rejected: Rejected | undefined;
   readonly served: ServedSlots;
@@ -72,6 +72,10 @@ export class NotificationWriter implements MachineObserver {
     this.activity = host.activity;
     this.rejectedRequests = host.rejected;
     this.round = round;
+  }
+
+  wallMs(): number {
+    return this.host.clock.wallMs();
   }
 
   granted(slot: Slot, row: number, waiter: Waiter): void {
