@@ -1,6 +1,8 @@
 """Which outcome a firing reports. The suite in test/clients has the scenarios with real servers."""
 
 import asyncio
+import sys
+import threading
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import suppress
 from functools import partial, wraps
@@ -9,7 +11,7 @@ from typing import Any
 import pytest
 from scripted import PATIENCE, Service
 
-from holdfast import AsyncHoldfast, AsyncLock, Holdfast, Lock, LockLostError
+from holdfast import AsyncHoldfast, AsyncLock, Holdfast, HoldfastError, Lock, LockLostError
 
 
 def generator(_lock: object) -> Iterator[None]:
@@ -66,55 +68,97 @@ def test_a_generator_behind_another_decorator_is_rejected(client: Holdfast) -> N
         client.lock("a")(wraps(generator)(lambda lock: generator(lock)))(None)
 
 
-def assert_held(lock: Lock) -> None:
-    with suppress(LockLostError):
-        lock.assert_held()
-
-
-def renew(lock: Lock) -> None:
-    with suppress(LockLostError):
-        lock.renew()
-
-
-@pytest.mark.parametrize("is_late", [True, False])
 @pytest.mark.parametrize(
     "check",
-    [lambda lock: bool(lock.lost), lambda lock: lock.ended.wait(0), Lock.remaining, assert_held, renew],
-    ids=["lost", "ended", "remaining", "assert_held", "renew"],
+    [lambda lock: not lock.lost, lambda lock: not lock.ended.wait(0), Lock.remaining],
+    ids=["lost", "ended", "remaining"],
 )
-def test_work_has_failed_only_if_it_has_seen_the_close(
-    client: Holdfast, service: Service, check: Callable[[Lock], object], is_late: bool
+def test_a_close_lets_work_finish(
+    client: Holdfast, service: Service, check: Callable[[Lock], object]
 ) -> None:
-    def work(lock: Lock) -> None:
-        check(lock)
+    def work(lock: Lock) -> object:
         client.close(grace=0)
-        if is_late:
-            check(lock)
+        lock.renew()
+        return check(lock)
 
-    if is_late:
-        with pytest.raises(LockLostError, match="closed"):
-            client.once("job", "monday", work)
-    else:
-        assert client.once("job", "monday", work)
-    assert service.next("release")["outcome"] == ("failed" if is_late else "succeeded")
+    assert client.once("job", "monday", work).value
+    assert service.next("release")["outcome"] == "succeeded"
 
 
-@pytest.mark.parametrize("cause", ["close", "cancel"])
+def test_stopped_work_has_failed_even_if_the_event_is_cleared(client: Holdfast, service: Service) -> None:
+    stop = threading.Event()
+
+    def work(lock: Lock) -> None:
+        stop.set()
+        assert lock.lost.wait(PATIENCE)
+        assert lock.ended
+        lock.assert_held()
+        stop.clear()
+
+    with pytest.raises(HoldfastError, match="cancelled"):
+        client.once("job", "monday", work, stop=stop)
+    assert service.next("release")["outcome"] == "failed"
+
+
+@pytest.mark.parametrize("cause", ["leave", "cancel"])
 def test_work_that_catches_its_cancellation_has_failed(service: Service, cause: str) -> None:
     async def main() -> None:
         started = asyncio.Event()
 
-        async def work(_lock: AsyncLock) -> None:
+        async def work(_lock: AsyncLock) -> int:
             started.set()
             with suppress(asyncio.CancelledError):
                 await asyncio.sleep(PATIENCE)
+            return 7
 
         async with AsyncHoldfast(service.url, timeout=PATIENCE) as client:
             firing = asyncio.create_task(client.once("job", "monday", work))
             await started.wait()
-            await client.close(grace=0) if cause == "close" else firing.cancel()
-            with pytest.raises(LockLostError if cause == "close" else asyncio.CancelledError):
+            await client.close(release=False, grace=PATIENCE) if cause == "leave" else firing.cancel()
+            with pytest.raises(LockLostError if cause == "leave" else asyncio.CancelledError) as caught:
                 await firing
+            assert getattr(caught.value, "value", None) == (7 if cause == "leave" else None)
 
     asyncio.run(main())
     assert service.next("release")["outcome"] == "failed"
+
+
+def test_work_that_handles_the_error_of_a_task_group_has_succeeded(service: Service) -> None:
+    if sys.version_info < (3, 11):
+        pytest.skip("TaskGroup needs Python 3.11")
+
+    async def fail() -> None:
+        raise ConnectionError
+
+    async def work(_lock: AsyncLock) -> None:
+        with suppress(Exception):
+            async with vars(asyncio)["TaskGroup"]() as group:
+                group.create_task(fail())
+
+    assert asyncio.run(AsyncHoldfast(service.url).once("job", "monday", work))
+    assert service.next("release")["outcome"] == "succeeded"
+
+
+def test_a_block_that_a_close_has_signalled_is_not_kept(client: Holdfast, service: Service) -> None:
+    explicit = client.acquire("explicit", keep=60)
+
+    @client.lock("block", keep=60)
+    def work() -> int:
+        explicit.assert_held()
+        client.close(grace=0)
+        return 7
+
+    with pytest.raises(LockLostError, match="work has returned") as caught:
+        work()
+    assert (caught.value.work_returned, caught.value.value) == (True, 7)
+    assert service.next("release")["name"] == "block"
+    explicit.release()
+    assert [(one["name"], one["ttlMs"]) for one in service.requests["renew"].queue] == [("explicit", 60_000)]
+
+
+def test_the_value_of_a_nested_call_is_not_reported_as_the_outer_one(client: Holdfast) -> None:
+    inner = client.lock("inner")(lambda: client.close(grace=0))
+    with pytest.raises(LockLostError) as caught:
+        client.once("job", "monday", lambda _lock: inner())
+    assert not caught.value.work_returned
+    assert getattr(caught.value.__cause__, "work_returned", False)

@@ -27,7 +27,7 @@ from ._options import LockOptions, Seconds, name_of, names_of
 from ._stop import Stop, StoppedError, is_stopped, with_stop
 from ._values import Handle, LockState, state_of
 from ._watch import Watch
-from ._work import check_decorated, check_work
+from ._work import Returned, check_decorated, check_work
 
 if TYPE_CHECKING:
     from typing_extensions import Self, Unpack
@@ -47,15 +47,11 @@ def _cancel_requests() -> int:
     return 0
 
 
-async def _uninterrupted(work: Awaitable[R]) -> R:
-    """Passes on a cancellation that the work has caught, because the work may have stopped early."""
-    if sys.version_info >= (3, 11):
-        earlier_requests = _cancel_requests()
-        value = await work
-        if _cancel_requests() > earlier_requests:
-            raise asyncio.CancelledError
-        return value
-    # Python 3.10 does not count cancellations, so they must arrive outside the work's task.
+async def _in_own_task(work: Awaitable[None]) -> None:
+    """Passes a cancellation on to the work, waits for its end, and raises it even if the work has caught it.
+
+    Timeouts and task groups inside the work also use cancellations, but those stay in its task.
+    """
     task, cancellation = asyncio.ensure_future(work), None
     while not task.done():
         try:
@@ -65,7 +61,7 @@ async def _uninterrupted(work: Awaitable[R]) -> R:
             task.cancel(*caught.args)
     if cancellation is not None and (task.cancelled() or task.exception() is None):
         raise cancellation
-    return task.result()
+    task.result()
 
 
 def _hides_cancellation(error: BaseException | None) -> bool:
@@ -141,7 +137,7 @@ class _Awaiting(Held):
     @cached_property
     def lost(self) -> asyncio.Event:
         """Set, and true, when the lock can't be trusted any more. A release does not set it."""
-        return _LostEvent(self._observed())
+        return _LostEvent(self._observed(), None)
 
     @cached_property
     def ended(self) -> asyncio.Event:
@@ -155,6 +151,7 @@ class _Awaiting(Held):
         """
         if keep is not None:
             self._set_keep(keep)
+        self._entry.is_released_by_call |= not self._entry.is_left
         self._entry.is_left = True
         self._polled.update(self._claims)
         try:
@@ -278,8 +275,11 @@ def _decorated(
 
     @wraps(function)
     async def locked(*args: P.args, **kwargs: P.kwargs) -> R:
-        async with context_for(*args, **kwargs):
-            return await function(*args, **kwargs)
+        returned: Returned[R] = Returned()
+        with returned:
+            async with context_for(*args, **kwargs):
+                returned.value = await function(*args, **kwargs)
+        return returned.value
 
     return locked
 
@@ -426,18 +426,24 @@ class AsyncHoldfast(_Locks, BaseClient):
 
         The first caller runs `work` under the lock `name`. The others wait, by default without a limit, and
         return as soon as it has succeeded. If it raises, loses the lock or dies, the next caller runs it.
-        A loss or `close` cancels `work`, which has then failed even if it returns.
+        `work` runs in a task of its own. A loss or the cancellation of this call cancels it, and it has then
+        failed whatever it returns. `close` lets it finish.
         If the success can't be recorded, the error has the code `not_recorded`.
 
         keep: how long a success is remembered. By default 24 hours, and while it is among the job's last 100.
         """
-        firing: Firing[R] = Firing(self, name, key, work, options)
+        firing: Firing[R] = Firing(self, name, key, work, options, None)
         turn: AsyncLockContext[AsyncLock] = AsyncLockContext(
             lambda _entry: firing.turn(AsyncLock, _entry).run_async(), takes_entry=True
         )
+
+        async def run(lock: AsyncLock) -> None:
+            firing.returned.value = await work(lock)
+
         with firing.attempt():
             async with turn as lock:
-                firing.returned(lock, await _uninterrupted(work(lock)))
+                await _in_own_task(run(lock))
+                firing.succeed(lock)
         return firing.result
 
     async def get(self, name: str) -> LockState:
@@ -483,8 +489,10 @@ class AsyncHoldfast(_Locks, BaseClient):
         """Fails open calls, signals the loss of all locks, waits for their holders, and disconnects.
 
         A lock that is still in use then is renewed until its holder releases it, or the process exits.
+        Running firings of `once` are not cancelled, and may finish.
 
-        release: if False, all locks that are still held after the wait are left to expire instead.
+        release: if False, all locks that are still held after the wait are left to expire instead,
+            and running firings are lost too.
         grace: the longest wait. By default 2 seconds for locks in use, and 0 without `release`.
         """
         for operation in self._close(release, grace):

@@ -30,6 +30,8 @@ class Entry:
     is_left = False
     # Whether the block has raised an exception. It is set before `is_left`.
     has_failed = False
+    # Whether the holder has called `release` itself, before the block ended. It is set before `is_left`.
+    is_released_by_call = False
     # Something that the statement references for as long as it runs.
     anchor: Callable[[], object] | None = None
 

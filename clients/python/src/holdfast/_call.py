@@ -41,7 +41,7 @@ class Call(Pending[Outcome]):
     rejection: HoldfastError | None = None
     # For a renewal: whether a caller has asked for it.
     is_explicit = False
-    # Whether it records that work is done. A closing client still sends it.
+    # Whether it records that work is done, or renews a running firing. A closing client still sends it.
     is_final = False
     # For an acquire: whether it is one of many of a group, which slows down by itself if it is throttled.
     is_pipelined = False

@@ -65,8 +65,6 @@ class Claim:
     is_scoped = False
     # Whether the holder has checked for a loss, and so may react to one.
     is_observed = False
-    # Whether such a check has shown the end of the claim, so that the holder may have stopped early.
-    is_end_noticed = False
     # Whether the holder is done with the claim, even if it was lost before.
     is_left = False
     # A closed client goes on renewing a claim until its holder has stopped.
@@ -131,6 +129,10 @@ class Claim:
     @property
     def ended(self) -> str | None:
         return self._endings[0] if self._endings else None
+
+    @property
+    def is_firing(self) -> bool:
+        return self.outcome is not None
 
     def remaining(self) -> float:
         """Returns 0 if the claim is over. It reads the clock, so it is right even after a pause."""
@@ -284,7 +286,6 @@ class Claim:
                 queued.popleft().resolve(None)
             self._queued_renewals = queued
         if error := self.error() or failure_of(outcome):
-            self.is_end_noticed |= bool(self._endings)
             raise error
 
     async def downgrade(self) -> None:
@@ -355,7 +356,7 @@ class Claim:
         finish = self._keep if self.keep_ms > 0 else self.instead_of_release
         if finish is not None and self._has_failed():
             finish = None
-        # Work that finishes after a close is released, kept or recorded like any other.
+        # A claim that a close has signalled can still be released or kept.
         is_held = self.ended == "released" or self.is_in_grace
         if not is_held or self._is_release_sent:
             self.discard()
@@ -384,8 +385,11 @@ class Claim:
             self._was_lost(response["code"])
 
     def _has_failed(self) -> bool:
-        entries = [self.entry, *(entry for _, entry in self.holders)]
-        return any(entry is not None and entry.has_failed for entry in entries)
+        """A block that a close has told to stop has failed. A call of `release` decides for itself."""
+        entries = [entry for _, entry in self.holders] + ([self.entry] if self.entry else [])
+        if self.ended == "closed" and not any(entry.is_released_by_call for entry in entries):
+            return True
+        return any(entry.has_failed for entry in entries)
 
     async def _keep(self) -> None:
         """Renews for the last time. If that fails, the claim is left to expire."""
@@ -415,7 +419,7 @@ class Claim:
         self._renew_at = min(self._renew_at, moment + ttl_ms / 1000 / 3)
         give_up_at = min(now() + self._time_left(), give_up_at)
         call = self._own_renewal = Call(self._request("renew") | change, give_up_at)
-        call.is_explicit = True
+        call.is_explicit, call.is_final = True, self.is_firing
         self.schedule()
         outcome: Outcome
         try:

@@ -109,7 +109,7 @@ class Connection:
         self._wake()
 
     def _is_too_late(self, call: Call) -> bool:
-        return self._is_closed or (call.op not in _WHILE_CLOSING and not call.is_final) or call.is_explicit
+        return self._is_closed or (not call.is_final and (call.op not in _WHILE_CLOSING or call.is_explicit))
 
     async def ask(self, call: Call) -> Message:
         """For a job. Returns the final response, which may have an error code."""

@@ -142,16 +142,27 @@ class Core:
         self.release_left()
         # A session comes after its locks.
         claims = sorted(self._keeper.held.values(), key=lambda claim: isinstance(claim, SessionClaim))
+        # A running firing goes on as before, unless its lock is left to expire.
+        firings = {claim for claim in claims if release and claim.is_firing}
         for claim in claims:
-            claim.is_in_grace = claim.end("closed")
+            claim.is_in_grace = claim not in firings and claim.end("closed")
+
+        def is_renewed(claim: Claim) -> bool:
+            return claim.is_in_grace or (claim in firings and self._keeper.holds(claim))
+
         awaited = [claim for claim in claims if grace is not None or claim.is_in_use()]
         while (awaited or self._keeper.finishing) and now() < give_up_at:
-            if not awaited or awaited[-1].is_in_grace:
+            if not awaited or is_renewed(awaited[-1]):
                 await asyncio.sleep(limits.POLL)
             else:
                 awaited.pop()
         self.release_left()
-        needed = {claim for claim in claims if release and claim.is_in_grace and claim.is_in_use()}
+        needed = {claim for claim in claims if release and is_renewed(claim) and claim.is_in_use()}
+        for claim in firings & needed:
+            self.runtime.log.warning(
+                f"The client has closed while the job {claim.name!r} is still running. "
+                "If the process exits first, its firing can run again"
+            )
         # These sessions last only for as long as one of their locks is in use.
         sessions = {claim.session for claim in needed if isinstance(claim, BoundClaim)} - needed
         for claim in claims:

@@ -52,6 +52,10 @@ class LockLostError(HoldfastError):
     name: str = ""
     reason: str = ""
     """`expired`, `forced`, `not_held`, `session_ended`, `closed`, `forked`, `released` or `detached`."""
+    work_returned: bool = False
+    """Whether the work of `once` or a decorated function has returned. Its effects may then stand."""
+    value: object = None
+    """What that work has returned."""
 
 
 class UnavailableError(HoldfastError):

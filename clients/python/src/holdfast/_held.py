@@ -27,15 +27,16 @@ from ._values import Handle, Message
 class LossFlag:
     """The state of a `lost` event. It reads the clock, as a caller may run before the client's thread."""
 
-    def __init__(self, state: Claim | Group) -> None:
+    def __init__(self, state: Claim | Group, stop: Stop | None) -> None:
         super().__init__()
         self._state = state
+        self._stop = stop
         self._wakers: set[Callable[[], None]] = set()
         # A program may set the event itself, to stop its own loop.
         self._was_set = False
 
     def is_set(self) -> bool:
-        return self._noticing(self._was_set or self._state.is_lost())
+        return self._was_set or self._state.is_lost() or is_stopped(self._stop)
 
     def __bool__(self) -> bool:
         return self.is_set()
@@ -51,13 +52,10 @@ class LossFlag:
     def clear(self) -> None:
         self._was_set = False
 
-    def _noticing(self, is_set: bool) -> bool:
-        if is_set:
-            self._state.is_end_noticed = True
-        return is_set
-
     def _time_to_next_check(self) -> float:
-        return min(limits.BLOCK_MAX, self._state.remaining() or math.inf)
+        return min(
+            limits.BLOCK_MAX if self._stop is None else limits.TICK, self._state.remaining() or math.inf
+        )
 
     @contextmanager
     def _waking(self, wake: Callable[[], None]) -> Iterator[None]:
@@ -72,28 +70,24 @@ class LossFlag:
 
 
 class EndFlag(LossFlag):
-    """The state of an `ended` event, which any end of the claims sets, and so does a campaign's `stop`."""
+    """The state of an `ended` event, which any end of the claims sets, and so does a `stop`."""
 
     def __init__(self, state: Claim | Group, claims: Sequence[Claim], stop: Stop | None) -> None:
-        super().__init__(state)
-        self._stop = stop
+        super().__init__(state, stop)
         for claim in claims:
             claim.on_end += (self.set,)
 
     def is_set(self) -> bool:
-        return self._noticing(self._was_set or self._state.remaining() == 0 or is_stopped(self._stop))
+        return self._was_set or self._state.remaining() == 0 or is_stopped(self._stop)
 
     def __repr__(self) -> str:
         return f"<ended: {self.is_set()}>"
-
-    def _time_to_next_check(self) -> float:
-        return min(super()._time_to_next_check(), math.inf if self._stop is None else limits.TICK)
 
 
 class Held:
     """One lock, several that are held together, or a session."""
 
-    # The event that cancels the campaign which has won this lock.
+    # The event that cancels the campaign or firing which holds this lock.
     _stop: Stop | None = None
 
     def __init__(self, claims: Sequence[Claim]) -> None:
@@ -106,9 +100,7 @@ class Held:
 
     def remaining(self) -> float:
         """Seconds for which the lock can be trusted without another renewal. 0 if it is not held."""
-        if (left := self._observed().remaining()) == 0:
-            self._state.is_end_noticed = True
-        return left
+        return self._observed().remaining()
 
     def assert_held(self) -> None:
         """Raises `LockLostError` unless the lock can be trusted now."""
@@ -117,7 +109,6 @@ class Held:
 
     def _check(self) -> None:
         if error := self._state.error():
-            self._state.is_end_noticed = True
             raise error
 
     def _is_lost(self) -> bool:

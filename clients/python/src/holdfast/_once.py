@@ -18,9 +18,11 @@ from ._call import Call
 from ._claim import Claim
 from ._errors import BadRequestError, HoldfastError, LockLostError, error_of
 from ._held import OneLock
+from ._job import Work
 from ._loop import now
 from ._options import LockOptions, name_of, params_of, seconds_of, string_of
-from ._work import check_work, is_generator
+from ._stop import Stop, StoppedError, checked_stop, is_stopped, until_stopped
+from ._work import Returned, check_work, is_generator
 
 R = TypeVar("R")
 
@@ -42,10 +44,25 @@ class _DoneError(Exception):
     """Skips the block of a firing that another caller has run."""
 
 
+class _Latch:
+    """Stays set, because work that has seen the event has stopped, even if the program clears it again."""
+
+    def __init__(self, stop: Stop) -> None:
+        self._stop = checked_stop(stop)
+        self._was_set = False
+
+    def is_set(self) -> bool:
+        if self._stop.is_set():
+            self._was_set = True
+        return self._was_set
+
+
 class Firing(Generic[R]):
     """The steps around the work, for both interfaces. Its coroutines run on the runtime's thread."""
 
-    def __init__(self, client: BaseClient, name: str, key: str, work: object, options: LockOptions) -> None:
+    def __init__(
+        self, client: BaseClient, name: str, key: str, work: object, options: LockOptions, stop: Stop | None
+    ) -> None:
         check_work("work", work)
         self._name = name_of(name)
         keep = options.pop("keep", None)
@@ -57,21 +74,30 @@ class Firing(Generic[R]):
         fields["firing"] = _key_of(key)
         if keep is not None:
             fields["keepMs"] = round(seconds_of("keep", keep, limits.TTL_MIN, limits.TTL_MAX) * 1000)
+        self._stop = None if stop is None else _Latch(stop)
+        self._check_stop()
         self._core = client._core()
+        self.returned: Returned[R] = Returned()
         self.result: OnceResult[R] = OnceResult(ran=False)
         self._failure: HoldfastError | None = None
 
     def turn(self, wrap: Wrap, entry: Entry) -> Operation:
         """Its result is the job's lock. If the firing is done, it raises an error that `attempt` catches."""
-        return holding(self._core, partial(self._await_turn, entry), wrap, entry=entry, names=[self._name])
+        work: Work[Claim] = partial(self._await_turn, entry)
+        if self._stop is not None:
+            work = partial(until_stopped, work, self._stop, self._core.runtime.loop)
+        return holding(self._core, work, wrap, entry=entry, names=[self._name])
 
     @contextmanager
     def attempt(self) -> Iterator[None]:
         """Encloses the block of the job's lock, and raises unless the firing is done afterwards."""
         try:
-            yield
+            with self.returned:
+                yield
         except _DoneError:
             return
+        except StoppedError:
+            raise self._cancelled() from None
         except LockLostError:
             # Once the record was tried, a later loss of the job's lock changes nothing.
             if not self.result.ran and self._failure is None:
@@ -79,17 +105,29 @@ class Firing(Generic[R]):
         if self._failure is not None:
             raise self._failure
 
-    def returned(self, lock: OneLock, value: R) -> None:
-        """Makes the release record a success, or raises if the work may be unfinished."""
+    def begin(self, lock: OneLock) -> None:
+        lock._stop = self._stop
+        self._check_stop()
+
+    def succeed(self, lock: OneLock) -> None:
+        """Makes the release record a success, or raises if the work was told to stop or has not run."""
+        value = self.returned.value
         if inspect.iscoroutine(value):
             value.close()
             raise TypeError("work has returned a coroutine, which has not run: await it, with AsyncHoldfast")
         if is_generator(value):
             raise TypeError("work has returned a generator, which has not run: iterate over it in work")
+        lock.assert_held()
+        self._check_stop()
         claim = lock._claims[0]
-        if claim.is_end_noticed or claim.ended in ("released", "detached"):
-            lock.assert_held()
         claim.instead_of_release = partial(self._record_success, claim, value)
+
+    def _check_stop(self) -> None:
+        if is_stopped(self._stop):
+            raise self._cancelled()
+
+    def _cancelled(self) -> HoldfastError:
+        return error_of({"code": "cancelled", "detail": f"The stop event of the job {self._name!r} was set"})
 
     async def _await_turn(self, entry: Entry) -> Claim:
         try:

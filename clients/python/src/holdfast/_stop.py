@@ -1,4 +1,4 @@
-"""Ends a campaign when the program sets an event. A plain event calls nobody back, so it is polled."""
+"""Ends a campaign or firing when the program sets an event. An event calls nobody back, so it is polled."""
 
 from __future__ import annotations
 
@@ -20,20 +20,22 @@ class Stop(Protocol):
 
 
 class StoppedError(Exception):
-    """The event was set while the campaign waited for its lock. Only the campaign sees this."""
+    """The event was set while the call waited for its lock. The program never sees this."""
 
 
 def is_stopped(stop: Stop | None) -> bool:
     return stop is not None and stop.is_set()
 
 
-def with_stop(options: LockOptions, stop: Stop | None) -> LockOptions:
-    """The event travels as an option, because a subclass may override `acquire`."""
-    if stop is None:
-        return options
+def checked_stop(stop: Stop) -> Stop:
     if not callable(getattr(stop, "is_set", None)):
         raise BadRequestError(f"stop must be an event, not of type {type(stop).__name__}")
-    return cast(LockOptions, {**options, "_stop": stop})
+    return stop
+
+
+def with_stop(options: LockOptions, stop: Stop | None) -> LockOptions:
+    """The event travels as an option, because a subclass may override `acquire`."""
+    return options if stop is None else cast(LockOptions, {**options, "_stop": checked_stop(stop)})
 
 
 async def until_stopped(work: Work[T], stop: Stop, loop: asyncio.AbstractEventLoop) -> T:

@@ -23,7 +23,7 @@ from ._stop import Stop, StoppedError, is_stopped, with_stop
 from ._threads import new_waiter
 from ._values import Handle, LockState, state_of
 from ._watch import Watch
-from ._work import check_decorated, check_work, finished
+from ._work import Returned, check_decorated, check_work, finished
 
 if TYPE_CHECKING:
     from typing_extensions import Self, Unpack
@@ -43,7 +43,7 @@ class _LostEvent(LossFlag, threading.Event):
                 if self.is_set() or seconds <= 0:
                     return self.is_set()
                 if waiter.wait(seconds):
-                    return self._noticing(True)
+                    return True
 
 
 class _EndedEvent(EndFlag, _LostEvent):
@@ -53,8 +53,11 @@ class _EndedEvent(EndFlag, _LostEvent):
 class _Blocking(Held):
     @cached_property
     def lost(self) -> threading.Event:
-        """Set, and true, when the lock can't be trusted any more. A release does not set it."""
-        return _LostEvent(self._observed())
+        """Set, and true, when the lock can't be trusted any more. A release does not set it.
+
+        The `stop` of `once` sets it too.
+        """
+        return _LostEvent(self._observed(), self._stop if self._claims[0].is_firing else None)
 
     @cached_property
     def ended(self) -> threading.Event:
@@ -68,6 +71,7 @@ class _Blocking(Held):
         """
         if keep is not None:
             self._set_keep(keep)
+        self._entry.is_released_by_call |= not self._entry.is_left
         self._entry.is_left = True
         self._polled.update(self._claims)
         try:
@@ -185,8 +189,10 @@ def _decorated(function: Callable[P, R], context_for: Callable[..., LockContext[
 
     @wraps(function)
     def locked(*args: P.args, **kwargs: P.kwargs) -> R:
-        with context_for(*args, **kwargs):
-            return finished(function, function(*args, **kwargs))
+        returned: Returned[R] = Returned()
+        with returned, context_for(*args, **kwargs):
+            returned.value = finished(function, function(*args, **kwargs))
+        return returned.value
 
     return locked
 
@@ -317,23 +323,33 @@ class Holdfast(_Locks, BaseClient):
         return lock
 
     def once(
-        self, name: str, key: str, work: Callable[[Lock], R], **options: Unpack[LockOptions]
+        self,
+        name: str,
+        key: str,
+        work: Callable[[Lock], R],
+        *,
+        stop: Stop | None = None,
+        **options: Unpack[LockOptions],
     ) -> OnceResult[R]:
         """Calls `work` for the firing of a job that `key` names, unless a caller has done so successfully.
 
         The first caller runs `work` under the lock `name`. The others wait, by default without a limit, and
         return as soon as it has succeeded. If it raises, loses the lock or dies, the next caller runs it.
-        So it does if `work` returns after it has seen `lost` or `ended`, which `close` sets too.
+        Once the lock's `lost` is set, `work` has failed whatever it returns. `close` lets it finish.
         If the success can't be recorded, the error has the code `not_recorded`.
 
         keep: how long a success is remembered. By default 24 hours, and while it is among the job's last 100.
+        stop: an event that cancels the call, which raises an error with the code `cancelled`. It sets the
+            lock's `lost` and `ended`, and the lock stays held until `work` has returned.
         """
-        firing: Firing[R] = Firing(self, name, key, work, options)
+        firing: Firing[R] = Firing(self, name, key, work, options, stop)
         turn: LockContext[Lock] = LockContext(
             lambda _entry: firing.turn(Lock, _entry).run(), takes_entry=True
         )
         with firing.attempt(), turn as lock:
-            firing.returned(lock, work(lock))
+            firing.begin(lock)
+            firing.returned.value = work(lock)
+            firing.succeed(lock)
         return firing.result
 
     def get(self, name: str) -> LockState:
@@ -379,8 +395,10 @@ class Holdfast(_Locks, BaseClient):
         """Fails open calls, signals the loss of all locks, waits for their holders, and disconnects.
 
         A lock that is still in use then is renewed until its holder releases it, or the process exits.
+        Running firings of `once` get no signal, and may finish.
 
-        release: if False, all locks that are still held after the wait are left to expire instead.
+        release: if False, all locks that are still held after the wait are left to expire instead,
+            and running firings are lost too.
         grace: the longest wait. By default 2 seconds for locks in use, and 0 without `release`.
         """
         for operation in self._close(release, grace):

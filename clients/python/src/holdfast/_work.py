@@ -1,12 +1,33 @@
-"""Rejects functions whose body would run only after their lock is released, or never."""
+"""Checks functions that run under a lock, and what they return. Their body must not run later, or never."""
 
 from __future__ import annotations
 
 import inspect
 from collections.abc import Callable
-from typing import TypeVar
+from typing import Generic, TypeVar
+
+from ._errors import LockLostError, lost_error
 
 R = TypeVar("R")
+
+
+class Returned(Generic[R]):
+    """Encloses the block of a lock, and adds what its work has returned to a `LockLostError`."""
+
+    value: R
+
+    def __enter__(self) -> Returned[R]:
+        return self
+
+    def __exit__(self, _type: object, error: BaseException | None, _traceback: object) -> None:
+        if not isinstance(error, LockLostError):
+            return
+        if hasattr(self, "value"):
+            error.work_returned, error.value = True, self.value
+            error.args = (f"{error}. Its work has returned, so its effects may stand",)
+        elif error.work_returned:
+            # It was a nested call's work that returned, not this one.
+            raise lost_error(error.name, error.reason) from error
 
 
 def is_generator(value: object) -> bool:
