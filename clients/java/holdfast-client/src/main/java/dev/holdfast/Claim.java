@@ -14,7 +14,7 @@ import java.util.function.BiConsumer;
  * <pre>
  * held ─► released or detached
  *   ├─ deadline, "lost" event, 410 ─► lost
- *   └─ the client closes ─► lost, but still renewed for as long as it is in use
+ *   └─ the client closes ─► lost, but still renewed for as long as it is in use; a firing goes on
  * </pre>
  *
  * Any thread may call {@link #msLeft}, {@link #error}, {@link #loss}, {@link #drop} and {@link
@@ -39,11 +39,8 @@ final class Claim {
   /** Whether the holder has ever asked if it still holds the claim. */
   volatile boolean isObserved;
 
-  /** Whether a firing or a re-entrant lock holds the claim, and is sure to release it. */
+  /** Whether a re-entrant lock holds the claim, and is sure to release it. */
   volatile boolean isInBlock;
-
-  /** Whether the holder has been told that the claim has ended. */
-  volatile boolean wasEndReported;
 
   private volatile boolean isDropped;
   private final Connection connection;
@@ -118,7 +115,6 @@ final class Claim {
     if (msLeft() > 0) {
       return null;
     }
-    wasEndReported = true;
     return new LockLostException(grant.name, end.get().reason(), end.get().cause());
   }
 
@@ -144,6 +140,7 @@ final class Claim {
   /** A try block can't be detected, so another thread is taken to be in one while it lives. */
   boolean isInUse(Thread closer) {
     return isInBlock
+        || grant.isFiring
         || isObserved
         || (!acquirer.equals(closer) && acquirer.isAlive())
         || (session != null && session.isInUse(closer));
@@ -174,7 +171,7 @@ final class Claim {
   }
 
   /** Returns whether the claim was lost only to a close, which has not released it yet. */
-  boolean isInGrace() {
+  private boolean isInGrace() {
     return needsRelease && msLeft() == 0 && end.get().reason().equals("closed");
   }
 
@@ -232,7 +229,7 @@ final class Claim {
    * that a close waits for it.
    */
   void recordSuccess(long timeoutMs, Outcome<Void> outcome) {
-    if (!(msLeft() > 0 && endWith(RELEASED)) && !isInGrace()) {
+    if (msLeft() == 0 || !endWith(RELEASED)) {
       outcome.settle(null, error());
       return;
     }
@@ -240,7 +237,6 @@ final class Claim {
     grant.recordSuccess(
         timeoutMs,
         error -> {
-          end.set(RELEASED);
           stopRenewing();
           outcome.settle(null, error);
         });

@@ -5,7 +5,7 @@ import dev.holdfast.internal.Daemons;
 /** The result of {@link Held#ended}. It costs a thread only if the application has asked for it. */
 final class EndFuture extends DaemonFuture<Void> {
   private final Claims claims;
-  volatile boolean isWanted;
+  private volatile boolean isWanted;
   private volatile boolean isSignalled;
 
   /** All claims of a group may signal, and one task is enough. */

@@ -29,7 +29,6 @@ final class Firing {
       if (claim == null) {
         return false;
       }
-      claim.isInBlock = true;
       var lock = new HeldLock(claim);
       try {
         // After a pause of this process, the lock may be gone before the job has begun.
@@ -57,22 +56,21 @@ final class Firing {
     }
   }
 
-  /**
-   * Throws if the job may have returned only because it was told to stop. Nothing shows whether a
-   * job has noticed an interrupt, so each one counts: a second run is better than a skipped one.
-   */
+  /** Throws if the job was told to stop, whatever it has made of that. */
   private static <E extends Exception> void runToItsEnd(Job<E> job, HeldLock lock) throws E {
-    var watch = new InterruptWatch(() -> {});
+    var watch = new InterruptWatch(lock::signalEnd);
     try {
       job.run(lock);
+    } catch (LockLostException e) {
+      throw e.workReturned() ? e.passedOn() : e;
     } finally {
       watch.stop();
     }
     if (watch.wasInterrupted()) {
       Thread.currentThread().interrupt();
     }
-    if (lock.claim.msLeft() == 0 && lock.mayKnowOfItsEnd()) {
-      throw lock.claim.error();
+    if (lock.claim.msLeft() == 0) {
+      throw lock.claim.error().afterReturn();
     } else if (watch.wasSignalled() || Thread.currentThread().isInterrupted()) {
       throw HoldfastException.interrupted();
     }
@@ -92,7 +90,11 @@ final class Firing {
           outcome.settle(
               null, HoldfastException.notRecorded(name, UnavailableException.failedTask()));
         });
-    outcome.await();
+    try {
+      outcome.await();
+    } catch (LockLostException e) {
+      throw e.afterReturn();
+    }
   }
 
   private static void release(HeldLock lock) {

@@ -18,6 +18,7 @@ final class Grant {
   final Claim session;
 
   final boolean hasLockDelay;
+  final boolean isFiring;
   private final boolean wasSentOnce;
 
   /** What each release reports for a firing, or null. Any thread may set it. */
@@ -29,6 +30,7 @@ final class Grant {
     this.token = call.token;
     this.session = session;
     this.hasLockDelay = call.fields.get("lockDelayMs") instanceof Long ms && ms > 0;
+    this.isFiring = call.fields.containsKey("firing");
     this.wasSentOnce = wasSentOnce;
   }
 

@@ -34,7 +34,7 @@ public abstract class Held implements AutoCloseable {
 
   /**
    * Returns a future that completes whenever the work under the lock must stop: at a loss, but also
-   * at a release, and when its campaign is cancelled. Every call returns the same future.
+   * at a release, and when its campaign or firing is cancelled. Every call returns the same future.
    *
    * <p>Callbacks may block. A release runs them on its own thread, before it frees the lock.
    */
@@ -50,11 +50,6 @@ public abstract class Held implements AutoCloseable {
   /** Runs the callbacks of {@link #ended} on this thread, as a release does first. */
   void completeEnded() {
     observers.ended.complete(null);
-  }
-
-  /** Returns whether the holder may have noticed the end. Nothing shows who reads a future. */
-  boolean mayKnowOfItsEnd() {
-    return claims.all.get(0).wasEndReported || observers.ended.isWanted;
   }
 
   /**
@@ -75,11 +70,7 @@ public abstract class Held implements AutoCloseable {
   /** Returns for how long it can be trusted without another renewal, or zero. */
   public Duration remaining() {
     claims.observe();
-    long leftMs = claims.msLeft();
-    if (leftMs == 0) {
-      claims.all.get(0).wasEndReported = true;
-    }
-    return Duration.ofMillis(leftMs);
+    return Duration.ofMillis(claims.msLeft());
   }
 
   /** Returns whether it can be trusted now. This reads the clock, and sends no request. */

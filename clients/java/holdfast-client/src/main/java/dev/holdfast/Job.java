@@ -4,8 +4,8 @@ package dev.holdfast;
 @FunctionalInterface
 public interface Job<E extends Exception> {
   /**
-   * Does the work. Returning counts as a success, unless the thread was interrupted or the work may
-   * have noticed that its lock has ended. Work that stops early for another reason must throw.
+   * Does the work. Returning counts as a success, unless the thread was interrupted or the lock was
+   * lost. Work that stops early for another reason must throw. Closing the client lets it finish.
    */
   void run(HeldLock lock) throws E;
 }

@@ -1,6 +1,7 @@
 package dev.holdfast;
 
 import dev.holdfast.internal.EventLoop;
+import dev.holdfast.internal.Json;
 import dev.holdfast.internal.Limits;
 import dev.holdfast.internal.Log;
 import java.lang.System.Logger.Level;
@@ -190,7 +191,7 @@ final class Keeper implements Connection.Listener {
                   endClaims(release, closer);
                   awaitLeases(closer, leasesUntil);
                 };
-            awaitHolders(graceMs, isAwaited, next);
+            awaitHolders(release, graceMs, isAwaited, next);
           }
         };
     connection.loop.post(begin, begin);
@@ -203,10 +204,13 @@ final class Keeper implements Connection.Listener {
     Log.flush(connection.loop);
   }
 
-  private void awaitHolders(long graceMs, Predicate<Claim> isAwaited, Runnable next) {
+  /** A running firing gets no signal, unless its lock is left to expire. */
+  private void awaitHolders(
+      boolean release, long graceMs, Predicate<Claim> isAwaited, Runnable next) {
     List<Claim> all = List.copyOf(claims.values());
     Queue<Claim> awaited = new ArrayDeque<>(all.stream().filter(isAwaited).toList());
-    Claim.signalLosses(all, "closed");
+    Claim.signalLosses(
+        all.stream().filter(claim -> !release || !claim.grant.isFiring).toList(), "closed");
     connection.beginClosing();
     poll(() -> anyLeft(awaited, this::isRenewing), EventLoop.now() + graceMs, next);
   }
@@ -228,6 +232,15 @@ final class Keeper implements Connection.Listener {
       }
     }
     unused.forEach(Claim::discardAtClose);
+    for (Claim claim : all) {
+      if (claim.grant.isFiring && claim.msLeft() > 0) {
+        Log.write(
+            Level.WARNING,
+            "The client closes while the job "
+                + Json.write(claim.grant.name)
+                + " is still running. If the JVM exits first, its firing can run again");
+      }
+    }
     if (!claims.isEmpty()) {
       Log.write(
           Level.WARNING,

@@ -9,6 +9,7 @@ public final class LockLostException extends HoldfastException {
   private static final long serialVersionUID = 1;
 
   private final String reason;
+  private final boolean workReturned;
 
   /** The name of a session is empty. */
   LockLostException(String name, String reason, HoldfastException cause) {
@@ -21,6 +22,29 @@ public final class LockLostException extends HoldfastException {
         false,
         cause);
     this.reason = reason;
+    this.workReturned = false;
+  }
+
+  private LockLostException(String message, String reason, Throwable cause, boolean workReturned) {
+    super("lock_lost", message, false, cause);
+    this.reason = reason;
+    this.workReturned = workReturned;
+  }
+
+  /** Returns this loss as one that was found after the job had returned. */
+  LockLostException afterReturn() {
+    String message = getMessage() + ". Its work has returned, so its effects may stand";
+    return new LockLostException(message, reason, getCause(), true);
+  }
+
+  /** Returns this loss as the failure of a job that has passed it on from a nested call. */
+  LockLostException passedOn() {
+    return new LockLostException("A nested job has lost its lock", reason, this, false);
+  }
+
+  /** Returns whether the job of {@link LockRequest#once} has returned. Its effects may stand. */
+  public boolean workReturned() {
+    return workReturned;
   }
 
   /**

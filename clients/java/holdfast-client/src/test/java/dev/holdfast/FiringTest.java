@@ -8,8 +8,6 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import java.time.Duration;
 import java.util.concurrent.Semaphore;
 import org.junit.jupiter.api.Test;
-import org.junit.jupiter.params.ParameterizedTest;
-import org.junit.jupiter.params.provider.CsvSource;
 
 /** Which returns of a job count as a success. */
 class FiringTest extends Scripted {
@@ -37,43 +35,38 @@ class FiringTest extends Scripted {
     release.respond(204);
   }
 
-  @ParameterizedTest
-  @CsvSource({
-    "never, succeeded",
-    "checks before, succeeded",
-    "scope before, succeeded",
-    "checks after, failed",
-    "renews after, failed",
-    "joins lost, failed",
-    "has ended, failed"
-  })
-  void duringACloseOnlyAJobThatMayHaveNoticedItFails(String how, String outcome) throws Exception {
+  @Test
+  void aCloseLetsAJobFinish() throws Exception {
     Job<RuntimeException> job =
         lock -> {
-          switch (how) {
-            case "checks before" -> lock.assertHeld();
-            case "scope before" -> lock.interruptOnLoss().close();
-            case "has ended" -> assertFalse(lock.ended().isDone());
-            default -> {}
-          }
-          work();
-          switch (how) {
-            case "checks after" -> assertFalse(lock.isHeld());
-            case "renews after" -> assertThrows(LockLostException.class, lock::renew);
-            case "joins lost" -> assertEquals("closed", lock.lost().join().reason());
-            default -> {}
+          try (var scope = lock.interruptOnLoss()) {
+            var ended = lock.ended();
+            work();
+            lock.assertHeld();
+            assertFalse(ended.isDone());
           }
         };
     var firing = call(() -> client.lock("a").once("monday", job));
     grantAndStart();
     client.close(Duration.ZERO);
     mayReturn.release();
-    confirm(outcome);
-    if (outcome.equals("succeeded")) {
-      assertTrue(firing.result());
-    } else {
-      assertEquals("closed", ((LockLostException) firing.error()).reason());
-    }
+    confirm("succeeded");
+    assertTrue(firing.result());
+  }
+
+  @Test
+  void aLossSaysWhoseJobHasReturned() throws Exception {
+    Job<RuntimeException> outer = lock -> client.lock("b").once("monday", inner -> work());
+    var firing = call(() -> client.lock("a").once("monday", outer));
+    server.next("acquire").grant(HOUR_MS);
+    grantAndStart();
+    client.closeLeavingLocks(Duration.ZERO);
+    mayReturn.release();
+    confirm("failed");
+    confirm("failed");
+    var error = (LockLostException) firing.error();
+    assertFalse(error.workReturned());
+    assertTrue(((LockLostException) error.getCause()).workReturned());
   }
 
   @Test
