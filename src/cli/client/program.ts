@@ -445,7 +445,7 @@ holdfast run mail-api --limit 3 -- ./send-mails.sh  # at most three at a time`,
     .addOption(ttlOption(TTL_TEXT))
     .option(
       '--wait <duration>',
-      'maximum time to wait for the lock; 0 to try only once (default: no limit, or 0 with --keep alone)',
+      'maximum time to wait for the lock; 0 to try only once (default: no limit once a server has responded, or 0 with --keep alone)',
       duration(0),
     )
     .addOption(
