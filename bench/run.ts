@@ -13,20 +13,17 @@ function listText(): string {
   const groups = Object.entries(QUESTIONS).map(([question, folder]) =>
     [question, ...lines.filter((_, i) => folder.test(folders[i]))].join('\n'),
   );
-  return `Usage: npm run bench -- [scenario] [arguments]
+  return `Usage: npm run bench -- SCENARIO [arguments]
 
 ${groups.join('\n\n')}
 
-The default is stores. "SCENARIO --help" lists the arguments of a scenario.
+"SCENARIO --help" lists the arguments of a scenario.
 Results go to reports/bench/SCENARIO.json.
 `;
 }
 
-const given = process.argv.slice(2);
-if (given[0] === '--help' || given[0] === '-h') console.log(listText());
-if (given.length === 0 || given[0].startsWith('-')) given.unshift('stores');
-const [name, ...args] = given;
-if (given.includes('--list')) {
+const [name = '--list', ...args] = process.argv.slice(2);
+if (['--list', '--help', '-h'].includes(name)) {
   console.log(listText());
 } else if (Object.hasOwn(SCENARIOS, name)) {
   const [program] = SCENARIOS[name as ScenarioName];

@@ -7,9 +7,8 @@
  *                                 └─ stop
  *
  * Names are acquired and released one block at a time. For most alternatives a block is one name; for those
- * that can batch, it is one frame, pipeline or transaction.
+ * that can batch, it is one frame or pipeline.
  */
-import type { Protocol } from '../../loadtest/results/result.ts';
 import type { Cluster } from '../../harness/servers/cluster.ts';
 import type { Members } from '../../loadtest/slo/members.ts';
 
@@ -21,31 +20,16 @@ export class Unavailable extends Error {
   }
 }
 
-export interface Guarantees {
-  /** Whether the lock is on disk when the client receives the grant. */
-  readonly durable: string;
-  /** Whether each holder gets a rising number that the protected resource can check. */
-  readonly fencing: string;
-  /** Whether a granted lock survives the loss of a node in the recommended deployment. */
-  readonly nodeLoss: string;
-  /** What releases the lock of a dead client. */
-  readonly expiry: string;
-}
-
-export interface Alternative extends Guarantees {
+export interface Alternative {
   /** The name for --only and in the JSON results. */
   readonly key: string;
   readonly name: string;
-  /** One sentence on how the service is driven and tuned. */
-  readonly how: string;
   /** The URL of the module that exports its `connect`. Without one, the client is the load driver. */
   readonly client?: string;
   /** Names per block at saturation. At the common rate, every alternative uses one. */
   readonly locksPerBlock: number;
   /** The numbers of blocks in flight that the sweep tries, in ascending order. */
   readonly concurrencies: readonly number[];
-  /** The number of distinct names; NAMES by default. */
-  readonly names?: number;
   /** Holdfast must be at least this many times as fast. */
   readonly target?: number;
   /** Starts the servers in `cluster`, which stops them. Only etcd uses `members`. */
@@ -62,7 +46,6 @@ export interface RunningAlternative {
 
 export interface DriverTarget {
   readonly url: string;
-  readonly protocol: Protocol;
 }
 
 /** The number of distinct names in a run. They are used round-robin. */

@@ -38,11 +38,8 @@ function driverRun(target: DriverTarget, order: Order): LoadRun {
   const { names, locksPerBlock, concurrency, opsPerSecond } = order;
   const inFlight = concurrency * locksPerBlock;
   return {
-    ...{ ...target, workload: 'acquire-release', names },
-    ...(target.protocol !== 'http' && { opsPerFrame: locksPerBlock }),
-    ...(target.protocol !== 'binary' && { clients: inFlight }),
+    ...{ ...target, workload: 'acquire-release', names, opsPerFrame: locksPerBlock },
     ...{ seconds: order.ms / 1_000, warmupSeconds: order.warmupMs / 1_000, rate: opsPerSecond ?? 1 },
     ...(opsPerSecond === undefined && { inFlight }),
-    ...(target.protocol === 'http' && { sockets: concurrency }),
   };
 }

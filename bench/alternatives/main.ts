@@ -14,7 +14,7 @@ import { printed, writeReport } from '../../loadtest/report/report.ts';
 import { interleave } from '../runner/interleave.ts';
 import { namesAmong, number, runScenario, scenarioCommand } from '../runner/scenario.ts';
 import { membersOption, membersText } from '../../loadtest/slo/members.ts';
-import { ALTERNATIVES, OPTIONAL, REFERENCE } from './list.ts';
+import { ALTERNATIVES, REFERENCE } from './list.ts';
 import { sectionsOf } from './report.ts';
 import { addRun, type AlternativeRuns, type Times } from './session.ts';
 import { exitCodeOf, figuresOf } from './table.ts';
@@ -26,7 +26,7 @@ interface Options extends Times {
   readonly markdown: boolean;
 }
 
-const [usual, optional] = [ALTERNATIVES, OPTIONAL].map((list) => list.map(({ key }) => key));
+const keys = ALTERNATIVES.map(({ key }) => key);
 const command = scenarioCommand('peers')
   .option('--runs <n>', 'runs of each alternative, interleaved', number, 3)
   .option('--seconds <s>', 'measured time at saturation', number, 10)
@@ -34,12 +34,7 @@ const command = scenarioCommand('peers')
   .option('--rate <ops/s>', 'common rate at which latencies are compared', number, 500)
   .option('--rate-seconds <s>', 'measured time at the common rate; 0 skips it', number, 5)
   .option('--warmup-seconds <s>', 'warm-up before each measurement', number, 3)
-  .option(
-    '--only <name,…>',
-    `some of the default, or ${optional.join(', ')}`,
-    namesAmong([...usual, ...optional]),
-    usual,
-  )
+  .option('--only <name,…>', 'measure only these alternatives', namesAmong(keys), keys)
   .addOption(membersOption())
   .option('--out <folder>', 'output folder for peers.json and the report', 'reports/peers')
   .option('--markdown', 'print the tables as Markdown', false)
@@ -48,7 +43,7 @@ const options = command.opts<Options>();
 
 function methodOf({ seconds, runs, rate, members, sweepSeconds, rateSeconds }: Options): string {
   return [
-    `Holdfast and all etcd rows run on ${membersText(members)}. The other services are not replicated, except where a row says so.`,
+    `Holdfast and etcd's lock service run on ${membersText(members)}. The other services are not replicated.`,
     'An op is one acquire or one release of an uncontended lock.',
     `Saturation: a closed loop, with the number of ops in flight ${sweepSeconds === 0 ? 'fixed' : 'chosen by a sweep'}; ` +
       `${seconds} s per run, median of ${runs} interleaved runs.`,
@@ -60,7 +55,7 @@ function methodOf({ seconds, runs, rate, members, sweepSeconds, rateSeconds }: O
 }
 
 await runScenario(command, async (cluster) => {
-  const alternatives = [...ALTERNATIVES, ...OPTIONAL].filter(({ key }) => options.only.includes(key));
+  const alternatives = ALTERNATIVES.filter(({ key }) => options.only.includes(key));
   // PostgreSQL runs as another user and keeps its data under this folder.
   chmodSync(cluster.folder, 0o755);
   const host = machine(cluster.folder, (await serverRuntime()).node);
@@ -70,7 +65,7 @@ await runScenario(command, async (cluster) => {
     return addRun(cluster, runs, options);
   });
   const rows = figuresOf(all, REFERENCE);
-  const sections = sectionsOf(rows, alternatives, options.rate, options.members);
+  const sections = sectionsOf(rows, options.rate, options.members);
   const intro = methodOf(options);
   console.log(`${intro}\n\n${printed(sections, options.markdown)}`);
   const report = { title: 'Holdfast and other ways to take a lock', intro, sections, machine: host };

@@ -65,11 +65,10 @@ function lineOf({ achieved: opsPerSecond, latency, errors }: Measured): string {
 export async function addRun(parent: Cluster, runs: AlternativeRuns, times: Times): Promise<void> {
   if (runs.missing !== undefined) return;
   const { peer } = runs;
-  const { names = NAMES, locksPerBlock } = peer;
   const cluster = await parent.startAnother(peer.key);
   try {
     const running = await peer.start(cluster, times.members);
-    const always = { names, locksPerBlock, warmupMs: times.warmupSeconds * 1000 };
+    const always = { names: NAMES, locksPerBlock: peer.locksPerBlock, warmupMs: times.warmupSeconds * 1000 };
     await measure(runs, times, (order) => runLoad(peer, running, { ...always, ...order }));
   } catch (error) {
     const { message } = error as Error;
@@ -95,11 +94,7 @@ async function measure(
   saturated.push(await load({ concurrency: runs.concurrency, ms: seconds * 1000 }));
   say(`  ${lineOf(saturated.at(-1)!)}`);
   if (rateSeconds === 0) return;
-  const shape = {
-    concurrency: PACED_CONCURRENCY,
-    locksPerBlock: 1,
-    names: Math.min(PACED_NAMES, peer.names ?? NAMES),
-  };
+  const shape = { concurrency: PACED_CONCURRENCY, locksPerBlock: 1, names: PACED_NAMES };
   paced.push(await load({ ...shape, opsPerSecond: rate, ms: rateSeconds * 1000 }));
   say(`  at ${rate} ops/s ${lineOf(paced.at(-1)!)}`);
 }

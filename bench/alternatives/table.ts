@@ -1,7 +1,6 @@
 /** Summarises the runs for printing: medians, Holdfast's lead over each alternative, and the targets. */
 import { digits, whole } from '../../loadtest/report/text.ts';
 import type { Measured } from './child.ts';
-import type { Alternative } from './alternative.ts';
 import type { AlternativeRuns } from './session.ts';
 import type { Table } from '../../loadtest/report/report.ts';
 import { median, sum } from '../../loadtest/results/statistics.ts';
@@ -116,22 +115,6 @@ export function figureTables(all: readonly Figures[], rate: number): Table[] {
   return [
     [['saturated', ...head, 'cores'], ...saturated],
     ...(paced.length === 0 ? [] : [[[`at ${rate} ops/s`, 'achieved', 'P50 ms', 'P95 ms'], ...paced]]),
-  ];
-}
-
-/** The guarantees of each alternative, in the configuration that was measured. */
-export function guaranteeTable(alternatives: readonly Alternative[]): Table {
-  const head = ['on disk before the grant', 'fencing token', 'survives the loss of a node'];
-  return [
-    ['', ...head, 'lock of a dead client ends by', 'driven as'],
-    ...alternatives.map((peer) => [
-      peer.name,
-      peer.durable,
-      peer.fencing,
-      peer.nodeLoss,
-      peer.expiry,
-      peer.how,
-    ]),
   ];
 }
 

@@ -12,7 +12,7 @@ import { runLoadDriver } from '../load/driver.ts';
 import { SmallApplication } from '../load/small-application.ts';
 import { sum } from '../../loadtest/results/statistics.ts';
 import { valuesOf } from '../system/scrape.ts';
-import { type RunningSystem, startSystem } from '../system/system.ts';
+import { entriesOf, pidsOf, type RunningSystem, startSystem } from '../system/system.ts';
 import { coresOf, Threads } from '../system/threads.ts';
 import type { Observation } from './figures.ts';
 import type { Row } from './rows.ts';
@@ -77,20 +77,23 @@ async function startSide(parent: Cluster, program: string, { setup, figures }: R
   const system = await startSystem(parent, { lanes: 1, ...setup, program });
   if (!figures.some(({ field }) => field.startsWith('application')))
     return { system, application: undefined };
-  const urls = system.targets.map(({ server }) => server.url);
+  const urls = entriesOf(system).map(({ server }) => server.url);
   return { system, application: system.cluster.stopLater(await SmallApplication.start({ urls })) };
 }
 
 async function drive(
-  { targets, setup }: RunningSystem,
+  system: RunningSystem,
   { load }: Row,
   { rate, warmupSeconds }: Pace,
   until: () => Promise<unknown>,
 ): Promise<LoadResult> {
-  const url = targets.map(({ wsUrl }) => wsUrl).join(',');
+  const url = entriesOf(system)
+    .map(({ wsUrl }) => wsUrl)
+    .join(',');
   const times = { warmupSeconds, seconds: DRIVER_SECONDS, drainSeconds: 0, until };
   const { result } = await runLoadDriver({ ...load, ...times, url, rate, expectsErrors: true }, new Map());
-  if (!isSafe(result)) throw new Error(`${setup.program} is unsafe: ${result.safety.examples.join('; ')}`);
+  if (!isSafe(result))
+    throw new Error(`${system.setup.program} is unsafe: ${result.safety.examples.join('; ')}`);
   return result;
 }
 
@@ -98,7 +101,7 @@ async function measure(system: RunningSystem, { afterWarmup }: Row, seconds: num
   afterWarmup?.(system);
   const before = await completedOps(system);
   const from = performance.now();
-  const processes = system.targets.map(({ server }) => new Threads(server.pid));
+  const processes = pidsOf(system, 'holdfast').map((pid) => new Threads(pid));
   await sleep(seconds * 1_000);
   const ops = (await completedOps(system)) - before;
   return {

@@ -81,6 +81,15 @@ export const ROWS: Readonly<Record<string, Row>> = {
     longer: { warmup: 9, measured: 1.5 },
     figures: [noisy(CPU), noisy(COMPLETED)],
   },
+  'flooded-cluster': {
+    about: 'three owners, flooded through two gateways',
+    setup: { processes: 3, gateways: 2 },
+    load: { workload: 'client-example', sockets: 24, names: 300_000 },
+    rate: 600_000,
+    // As in saturated-cluster, with ten processes.
+    longer: { warmup: 9, measured: 2.5 },
+    figures: [noisy(CPU), noisy(COMPLETED)],
+  },
   'one-op': {
     about: 'frames of one op, on 500 sockets',
     load: { workload: 'acquire-release', opsPerFrame: 1, sockets: 500, names: 10_000 },

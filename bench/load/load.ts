@@ -132,10 +132,3 @@ async function driverRuns(system: RunningSystem, load: SystemLoad): Promise<Load
 export function holdfastCores({ front, lanes: workers, other }: CoresByPart): number {
   return front + workers + other;
 }
-
-/** CPU time per op in µs: Holdfast's main threads, its other threads, etcd and the load driver. */
-export function costsPerOp({ cores, achieved }: LoadFigures) {
-  const us = (used: number): number => (used * 1e6) / Math.max(1, achieved);
-  const { front, lanes: workers, other, etcd, load } = cores;
-  return { frontUs: us(front), restUs: us(workers + other), etcdUs: us(etcd), loadUs: us(load) };
-}

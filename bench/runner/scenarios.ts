@@ -2,15 +2,10 @@
 
 export const SCENARIOS = {
   compare: [new URL('../compare/main.js', import.meta.url), 'this checkout beside a release or commit'],
-  stores: [new URL('../costs/stores.js', import.meta.url), 'etcd and local files against the ceiling'],
   slo: [new URL('../slo/main.js', import.meta.url), 'the service levels of loadtest/slo.yaml'],
   figures: [new URL('../figures/main.js', import.meta.url), 'the figures of the docs and the capacity model'],
   screenshots: [new URL('../figures/screenshots.js', import.meta.url), "the docs' pictures of the console"],
-  settings: [
-    new URL('../costs/settings.js', import.meta.url),
-    'audit trail, TLS, quorum, workers or gateways',
-  ],
-  peers: [new URL('../alternatives/main.js', import.meta.url), 'etcd, Redis, ZooKeeper, NATS, PostgreSQL'],
+  peers: [new URL('../alternatives/main.js', import.meta.url), 'the locks of etcd, Redis and PostgreSQL'],
   patterns: [
     new URL('../alternatives/patterns/main.js', import.meta.url),
     'competing callers: semaphores, groups, sessions, watchers',
@@ -21,9 +16,7 @@ export const SCENARIOS = {
     'the four clients, and Redis libraries',
   ],
   sessions: [new URL('../costs/api/sessions.js', import.meta.url), 'the CPU time of locks in sessions'],
-  jobs: [new URL('../costs/api/jobs.js', import.meta.url), 'job calls and listings as the records grow'],
   scale: [new URL('../costs/scale/main.js', import.meta.url), 'latency and CPU time as one setting grows'],
-  processes: [new URL('../costs/cluster/processes.js', import.meta.url), 'the cost of forwarding'],
   growth: [
     new URL('../costs/cluster/growth.js', import.meta.url),
     'simulated traffic as owners and shards grow',
@@ -50,8 +43,6 @@ export const SCENARIOS = {
     'recovery from a lossy machine; needs root',
   ],
   regions: [new URL('../costs/regions/main.js', import.meta.url), 'three simulated regions; needs root'],
-  cache: [new URL('../costs/cache/main.js', import.meta.url), 'the staleness and the cost of cached reads'],
-  console: [new URL('../costs/api/console.js', import.meta.url), 'the CPU time that console viewers cost'],
   trail: [new URL('../costs/audit/trail.js', import.meta.url), "the audit thread's CPU time per event"],
   publishers: [
     new URL('../costs/audit/publishers.js', import.meta.url),
@@ -62,9 +53,6 @@ export const SCENARIOS = {
     new URL('../costs/worker/held.js', import.meta.url),
     'the memory and the takeover of many held locks',
   ],
-  '100k': [new URL('../costs/worker/hundred-thousand.js', import.meta.url), 'how evenly two shards are used'],
-  lane: [new URL('../costs/worker/loop.js', import.meta.url), 'a worker alone, without sockets and store'],
-  machine: [new URL('../costs/worker/machine.js', import.meta.url), 'the lock state machine alone'],
 } as const satisfies Record<string, readonly [program: URL, about: string]>;
 
 export type ScenarioName = keyof typeof SCENARIOS;

@@ -51,13 +51,10 @@ export function targetOf(server: HoldfastServer, apiKey?: string, caFile?: strin
 }
 
 /** Writes a file for `--keys`, with one key and its limits, and the entries of `others`. */
-export async function writeKeys(
-  folder: string,
-  others: readonly object[] = [],
-): Promise<{ key: string; file: string }> {
+export async function writeKeys(folder: string): Promise<{ key: string; file: string }> {
   const { key, id, hash } = makeKey();
   const file = join(folder, 'keys.yaml');
-  const keys = [{ id, hash, principal: PRINCIPAL, rights: ['lock', 'read', 'operate'] }, ...others];
+  const keys = [{ id, hash, principal: PRINCIPAL, rights: ['lock', 'read', 'operate'] }];
   await writeFile(file, JSON.stringify({ keys, limits: LIMITS }));
   return { key, file };
 }

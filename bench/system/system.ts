@@ -35,8 +35,6 @@ export interface Setup extends Pick<ServerOptions, 'args' | 'nodeArgs' | 'env'> 
   readonly etcd?: { readonly gogc?: number; readonly settings?: readonly (readonly [string, string])[] };
   /** An API key, and a rate limit and quotas that no load reaches. */
   readonly keyed?: boolean;
-  /** With `keyed`: further entries for the keys file. */
-  readonly otherKeys?: readonly object[];
   /** Like `keyed`, and TLS. */
   readonly secured?: boolean | undefined;
   readonly audit?: boolean | undefined;
@@ -110,13 +108,13 @@ function optionsOf(setup: Setup, redisPort: number | undefined) {
 
 async function startOwners(
   cluster: Cluster,
-  { processes: count = 1, secured, keyed, otherKeys, store }: Setup,
+  { processes: count = 1, secured, keyed, store }: Setup,
   options: Omit<ServerOptions, 'folder'> & { args: string[] },
 ): Promise<Pick<RunningSystem, 'targets' | 'processes'>> {
   if (count === 0) return { targets: [] };
   if (secured && count > 1) throw new Error('a secured system can have only one process');
   if (secured) return { targets: [await startSecured(cluster, options)] };
-  const keys = keyed ? await writeKeys(cluster.folder, otherKeys) : undefined;
+  const keys = keyed ? await writeKeys(cluster.folder) : undefined;
   const all = { ...options, ...(keys && { apiKey: keys.key, args: [...options.args, '--keys', keys.file] }) };
   if (store === 'embedded') return { targets: [targetOf(await cluster.startHoldfast(all), keys?.key)] };
   const processes = await cluster.startProcesses(count, all);
@@ -163,7 +161,7 @@ export function etcdBytesOf(
 }
 
 /** The total size of the files under a folder. */
-export function folderBytes(folder: string): number {
+function folderBytes(folder: string): number {
   const files = readdirSync(folder, { withFileTypes: true, recursive: true }).filter((one) => one.isFile());
   return sum(
     files.map((file) => statSync(join(file.parentPath, file.name), { throwIfNoEntry: false })?.size ?? 0),

@@ -13,9 +13,9 @@ export async function startRedis(folder: string, settings: readonly string[] = [
   return server;
 }
 
-/** With `always`, Redis syncs to disk before it responds; with `everysec` it does not. */
-export function startDurableRedis(folder: string, appendfsync: 'always' | 'everysec'): Promise<RedisServer> {
-  return startRedis(folder, ['--appendonly', 'yes', '--appendfsync', appendfsync]);
+/** This Redis syncs to disk before it responds. */
+export function startDurableRedis(folder: string): Promise<RedisServer> {
+  return startRedis(folder, ['--appendonly', 'yes', '--appendfsync', 'always']);
 }
 
 export async function startRedises(

@@ -8,7 +8,6 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { SCENARIOS } from '../../bench/runner/scenarios.ts';
-import { openChromium } from '../../harness/servers/programs/chromium.ts';
 import { ROOT, temporaryFolder } from '../../harness/servers/holdfast.ts';
 import { etcdMissing } from '../servers/missing/etcd.ts';
 import { redisMissing } from '../servers/missing/redis.ts';
@@ -34,26 +33,6 @@ async function commandsWith(path: string): Promise<string[]> {
   );
   return commands.filter((command) => command.includes(path));
 }
-
-test.skipIf(etcdMissing)('ceiling, Holdfast on etcd and on the embedded store, in one table', async () => {
-  const json = join(folder.path, 'bench.json');
-  // Enough names that every op can be sent on time, however slow the machine is.
-  const rates = ['--rates', '1000', '--seconds', '1', '--warmup', '0.5', '--names', '8192'];
-  const { stdout } = await program('bench/run.js', [...rates, '--json', json]);
-  const { rows } = JSON.parse(await readFile(json, 'utf8'));
-  expect(rows.map(({ what }: { what: string }) => what)).toEqual([
-    'ceiling',
-    'Holdfast, etcd',
-    'Holdfast, embedded',
-  ]);
-  for (const row of rows) {
-    expect(row.bad).toBe(0);
-    expect(row.latency.count).toBeGreaterThan(row.offered / 2);
-    expect(row.cpu.load.total).toBeGreaterThan(0);
-  }
-  expect(stdout).toContain('× ceiling');
-  expect(stdout).toMatch(/etcd s0: database and snapshots \d+ MiB/);
-});
 
 test.skipIf(etcdMissing)('held locks and their takeover', async () => {
   const { stdout } = await program('bench/costs/worker/held.js', [
@@ -96,49 +75,20 @@ test.skipIf(etcdMissing)('an interrupted benchmark ends its servers and removes 
   expect(await commandsWith(TMPDIR)).toEqual([]);
 });
 
-// Fewer ops than `LIMITS.queuedOpsMax`, so none is rejected, however slow this machine is.
-test.skipIf(etcdMissing)('many locks over two shards', async () => {
-  const { stdout } = await program('bench/costs/worker/hundred-thousand.js', ['--locks', '50000']);
-  expect(stdout).toContain('50000 different locks taken, all released, 0 failures');
-});
-
-test.skipIf(etcdMissing)('one and two processes, local and forwarded', async () => {
-  const json = join(folder.path, 'processes.json');
-  // Enough names for every op of the run, so that none waits for the response to an earlier one.
-  const args = ['--processes', '1,2', '--rate', '4000', '--ladder', '', '--names', '8192', '--json', json];
-  const { stdout } = await program('bench/costs/cluster/processes.js', [
-    ...args,
-    '--seconds',
-    '1',
-    '--warmup',
-    '0.5',
-  ]);
-  const { rows } = JSON.parse(await readFile(json, 'utf8'));
-  expect(rows.map((row: { processes: number; kind: string }) => [row.processes, row.kind])).toEqual([
-    [1, 'local'],
-    [2, 'local'],
-    [2, 'forwarded'],
-  ]);
-  for (const row of rows) {
-    expect(row.bad).toBe(0);
-    expect(row.p50Ms).toBeGreaterThan(0);
-  }
-  expect(stdout).toMatch(/the hop at \d+ ops\/s over 2 processes: P50 [+-]/);
-});
-
-test.skipIf(etcdMissing)('Holdfast compared with a nested Txn per batch', async () => {
+test.skipIf(etcdMissing || redisMissing)('Holdfast compared with etcd and Redis', async () => {
   const out = join(folder.path, 'peers');
+  const keys = ['holdfast', 'etcd-lock', 'redis-always', 'redlock-always'];
   const times = ['--seconds', '2', '--sweep-seconds', '0', '--rate-seconds', '1', '--warmup-seconds', '0.1'];
-  const args = ['--runs', '1', '--only', 'holdfast,nested-txn', '--out', out, '--markdown', ...times];
+  const args = ['--runs', '1', '--only', keys.join(), '--out', out, '--markdown', ...times];
   const { stdout } = await program('bench/alternatives/main.js', args);
   const { rows } = JSON.parse(await readFile(join(out, 'peers.json'), 'utf8'));
-  expect(rows.map((row: { key: string }) => row.key)).toEqual(['holdfast', 'nested-txn']);
+  expect(rows.map((row: { key: string }) => row.key)).toEqual(keys);
   for (const row of rows) {
     expect(row.failed).toBe(0);
     expect(row.opsPerSecond).toBeGreaterThan(0);
     expect(row.pacedP50Ms).toBeGreaterThan(0);
   }
-  expect(stdout).toMatch(/(met {3}|MISSED) {2}≥ 5 × nested Txn per batch/);
+  expect(stdout).toMatch(/(met {3}|MISSED) {2}≥ 100 × etcd's lock service/);
   expect(stdout).toContain('| Holdfast, frames of 64 |');
   expect(await readFile(join(out, 'peers.html'), 'utf8')).toContain('<svg');
 });
@@ -163,23 +113,15 @@ test.skipIf(etcdMissing)('the scale benchmark writes samples, a page and a plan'
   expect(plan.stdout).toMatch(/^10,000,000 +\d+ /m);
 });
 
-test.skipIf(etcdMissing || redisMissing)('cached reads, each compared with the owner', async () => {
-  const args = ['check', '--seconds', '3', '--rate', '1000', '--every', '1'];
-  const { stdout, stderr } = await program('bench/costs/cache/main.js', args);
-  expect(stderr).toContain('Redis: stopped');
-  expect(Number(/^checks\{result="same"\} (\d+)$/m.exec(stdout)?.[1])).toBeGreaterThan(0);
-  expect(stdout).toMatch(/last cached read with the old holder: P50 [\d.]+ .* ms \(\d+ releases/);
-});
-
 test('the runner lists its scenarios, rejects others, and writes JSON', async () => {
   expect((await program('bench/run.js', ['--list'])).stdout).toMatch(
     /^What does one event or feature cost\?\n(.+\n)*faults +pauses when/m,
   );
   await expect(program('bench/run.js', ['fault'])).rejects.toThrow('fault is not a scenario');
-  await expect(program('bench/run.js', ['machine', 'many'])).rejects.toThrow('Allowed: a number');
-  await program('bench/run.js', ['machine', '2000', '8']);
-  const results = JSON.parse(await readFile(join(folder.path, 'reports/bench/machine.json'), 'utf8'));
-  expect(results).toMatchObject({ scenario: 'machine', args: ['2000', '8'], pairNs: expect.any(Number) });
+  await expect(program('bench/run.js', ['trail', 'many'])).rejects.toThrow('Allowed: a number');
+  await program('bench/run.js', ['trail', '4']);
+  const results = JSON.parse(await readFile(join(folder.path, 'reports/bench/trail.json'), 'utf8'));
+  expect(results).toMatchObject({ scenario: 'trail', args: ['4'], rows: expect.any(Array) });
 });
 
 test.each(Object.keys(SCENARIOS))('%s starts, and prints its help', async (scenario) => {
@@ -187,19 +129,10 @@ test.each(Object.keys(SCENARIOS))('%s starts, and prints its help', async (scena
 });
 
 test.skipIf(etcdMissing)('a scenario measures another folder in turns', async () => {
-  await program('bench/run.js', [
-    'settings',
-    '1000',
-    '0.5',
-    '1',
-    'off',
-    '--program',
-    `this,${ROOT}`,
-    '--warmup',
-    '0',
-  ]);
-  const { rows } = JSON.parse(await readFile(join(folder.path, 'reports/bench/settings.json'), 'utf8'));
-  expect(rows.map(({ name }: { name: string }) => name)).toEqual(['off', `off@${ROOT}`]);
+  const short = ['--runs', '1', '--seconds', '0.5', '--warmup', '0', '--callers', '10'];
+  await program('bench/run.js', ['sessions', ...short, '--program', `this,${ROOT}`, '--only', 'plain']);
+  const { rows } = JSON.parse(await readFile(join(folder.path, 'reports/bench/sessions.json'), 'utf8'));
+  expect(rows.map(({ name }: { name: string }) => name)).toEqual(['plain', `plain@${ROOT}`]);
 });
 
 test('the relay delays both directions between two commands', async () => {
@@ -209,19 +142,4 @@ test('the relay delays both directions between two commands', async () => {
   const settings = { roundTripMs: 400, commands: [[process.execPath, '-e', ping], ['cat']] };
   const { stderr } = await program('bench/system/relay.js', [JSON.stringify(settings)]);
   expect(Number(stderr)).toBeGreaterThanOrEqual(400);
-});
-
-test('a worker alone, without sockets and journal', async () => {
-  const { stdout } = await program('bench/costs/worker/loop.js', ['renew', '1']);
-  expect(Number(/(\d+) ops\/s/.exec(stdout)?.[1])).toBeGreaterThan(0);
-});
-
-test('viewers of the console', async ({ skip }) => {
-  const browser = await openChromium();
-  if (browser === undefined) return skip('no browser');
-  await browser.close();
-  const args = ['--locks', '1000', '--viewers', '2', '--seconds', '1'];
-  const { stdout } = await program('bench/costs/api/console.js', args);
-  expect(stdout.match(/^no viewers: .* % of a core$/gm)).toHaveLength(2);
-  expect(stdout.match(/^2 viewers of .* % of a core$/gm)).toHaveLength(4);
 });

@@ -76,7 +76,7 @@ export const NEEDS: readonly (readonly [paths: RegExp, needs: readonly Need[]])[
   [/stores\.audit/, tools('pgbouncer')],
   [/rules\.tools/, programs('promtool', 'amtool')],
   [/observe\.tools/, [...programs('node_exporter', 'redis_exporter'), ...tools('jq')]],
-  [/e2e\/console|browser\.tools|programs\.bench/, tools('chromium')],
+  [/e2e\/console|browser\.tools/, tools('chromium')],
   [/helm\.tools/, tools('helm', 'kubectl', 'kube-apiserver')],
   [/packed\/client\.tools/, [...tools('bun', 'deno'), provideNpmTools]],
   [/frameworks\.tools/, [provideBundlers, ...NEXT_VERSIONS.map((version) => () => provideNext(version))]],

@@ -1,9 +1,10 @@
 /** etcd's own lock service (Lock and Unlock). Each worker has its own lease, which outlasts the run. */
 import { Etcd3 } from 'etcd3';
+import { leaderOf } from '../../../harness/servers/etcd.ts';
+import { startSystem } from '../../system/system.ts';
 import { etcdLease, etcdLock, etcdUnlock } from '../services/etcd-lock.ts';
 import { GrpcConnection } from '../services/grpc.ts';
 import type { LockClient, Alternative, Shape } from '../alternative.ts';
-import { startOneEtcd } from './journal.ts';
 
 const LEASE_SECONDS = 600;
 const CONNECTIONS_MAX = 8;
@@ -11,16 +12,14 @@ const CONNECTIONS_MAX = 8;
 export const ETCD_LOCK: Alternative = {
   key: 'etcd-lock',
   name: "etcd's lock service",
-  how: 'v3lock Lock and Unlock over up to 8 HTTP/2 connections, one long lease per worker',
-  durable: 'yes: etcd, fsync before the response',
-  fencing: "yes (the key's create revision)",
-  nodeLoss: 'yes: three etcd members',
-  expiry: 'lease of the client',
   client: import.meta.url,
   locksPerBlock: 1,
   concurrencies: [1, 8, 64, 256],
   target: 100,
-  start: startOneEtcd,
+  async start(parent, members) {
+    const { cluster, pids } = await startSystem(parent, { processes: 0, members });
+    return { pids, target: { endpoint: (await leaderOf(cluster.shards[0])).url } };
+  },
 };
 
 export async function connect(target: unknown, shape: Shape): Promise<LockClient> {

@@ -1,9 +1,4 @@
-/**
- * Two kinds of lock on PostgreSQL, through `pg`. Advisory locks live in the server's memory and end with the
- * session. Row locks are one row per lock, written with synchronous_commit, with a fencing token and an
- * expiry time.
- */
-import { createHash } from 'node:crypto';
+/** One row per lock in PostgreSQL, through `pg`, with synchronous_commit, a fencing token and an expiry time. */
 import { Client } from 'pg';
 import type { LockClient, Alternative, Shape, RunningAlternative } from '../alternative.ts';
 import type { Cluster } from '../../../harness/servers/cluster.ts';
@@ -24,37 +19,18 @@ const RELEASE = 'DELETE FROM locks WHERE name = $1 AND token = $2';
 
 interface Target {
   readonly port: number;
-  readonly kind: 'advisory' | 'rows';
 }
 
-const COMMON = { locksPerBlock: 1, concurrencies: [1, 8, 32, 128], client: import.meta.url } as const;
+export const POSTGRES: Alternative = {
+  key: 'postgres-rows',
+  name: 'PostgreSQL, one row per lock',
+  client: import.meta.url,
+  locksPerBlock: 1,
+  concurrencies: [1, 8, 32, 128],
+  start,
+};
 
-export const POSTGRES: readonly Alternative[] = [
-  {
-    ...COMMON,
-    key: 'postgres-advisory',
-    name: 'PostgreSQL advisory locks',
-    how: 'pg_try_advisory_lock and unlock, pg, prepared, one query at a time on each connection',
-    durable: 'no: in memory, bound to the session',
-    fencing: 'no',
-    nodeLoss: 'no',
-    expiry: 'end of the session',
-    start: (cluster) => start(cluster, 'advisory'),
-  },
-  {
-    ...COMMON,
-    key: 'postgres-rows',
-    name: 'PostgreSQL, one row per lock',
-    how: 'INSERT … ON CONFLICT and DELETE, pg, prepared, one query at a time on each connection',
-    durable: 'yes: synchronous_commit, fsync',
-    fencing: 'yes (a sequence)',
-    nodeLoss: 'only with a synchronous standby',
-    expiry: 'a time in the row',
-    start: (cluster) => start(cluster, 'rows'),
-  },
-];
-
-async function start(cluster: Cluster, kind: Target['kind']): Promise<RunningAlternative> {
+async function start(cluster: Cluster): Promise<RunningAlternative> {
   const server = await startPostgres(cluster.folder, [
     'fsync=on',
     'synchronous_commit=on',
@@ -65,43 +41,19 @@ async function start(cluster: Cluster, kind: Target['kind']): Promise<RunningAlt
     'max_wal_size=4GB',
   ]);
   cluster.stopLater(server);
-  const target: Target = { port: server.port, kind };
+  const target: Target = { port: server.port };
   return { pids: new Map([['postgres', server.pid!]]), target };
 }
 
-/** Opens one connection per block in flight. A block always uses the same one, as a session lock requires. */
+/** Opens one connection per block in flight. */
 export async function connect(target: unknown, shape: Shape): Promise<LockClient> {
-  const { port, kind } = target as Target;
+  const { port } = target as Target;
   const count = Math.max(CONNECTIONS_MIN, shape.concurrency);
   const clients = Array.from(
     { length: count },
     () => new Client({ port, host: '127.0.0.1', user: USER, database: USER }),
   );
   await Promise.all(clients.map((client) => client.connect()));
-  return kind === 'rows' ? rowLocks(clients, shape) : advisoryLocks(clients, shape);
-}
-
-function advisoryLocks(clients: readonly Client[], shape: Shape): LockClient {
-  const query = async (name: string, block: number): Promise<void> => {
-    const text =
-      name === 'take' ? 'SELECT pg_try_advisory_lock($1) AS done' : 'SELECT pg_advisory_unlock($1) AS done';
-    const values = [keyOf(shape.nameOf(block))];
-    const { rows } = await clients[block % clients.length].query<{ done: boolean }>({ name, text, values });
-    if (!rows[0].done) throw new Error(`${name}: not done`);
-  };
-  return {
-    acquire: (block) => query('take', block),
-    release: (block) => query('release', block),
-    close: () => closeAll(clients),
-  };
-}
-
-/** Advisory locks are named by 64-bit integers. */
-function keyOf(name: string): string {
-  return createHash('sha1').update(name).digest().readBigInt64LE(0).toString();
-}
-
-async function rowLocks(clients: readonly Client[], shape: Shape): Promise<LockClient> {
   await clients[0].query(TABLE);
   const tokens = new Map<number, string>();
   let claims = 0;
@@ -116,10 +68,8 @@ async function rowLocks(clients: readonly Client[], shape: Shape): Promise<LockC
       await query('take', TAKE, block);
     },
     release: (block) => query('release', RELEASE, block),
-    close: () => closeAll(clients),
+    async close() {
+      await Promise.all(clients.map((client) => client.end()));
+    },
   };
-}
-
-async function closeAll(clients: readonly Client[]): Promise<void> {
-  await Promise.all(clients.map((client) => client.end()));
 }

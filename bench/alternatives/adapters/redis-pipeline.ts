@@ -8,7 +8,7 @@ import { createHash, randomBytes } from 'node:crypto';
 import { connect as connectTo, type Socket } from 'node:net';
 import { Redis } from 'ioredis';
 import type { LockClient, Alternative, Shape } from '../alternative.ts';
-import { DURABLE, startRedises, type Appendfsync, type RedisTarget } from './redis.ts';
+import { startOneRedis, type RedisTarget } from './redis.ts';
 
 const SOCKETS = 8;
 const TTL_MS = 30_000;
@@ -17,24 +17,15 @@ const COUNT_CHARACTERS = 8;
 const DELETE_IF_OWN =
   "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) else return 0 end";
 
-function pipeline(appendfsync: Appendfsync): Alternative {
-  return {
-    key: `redis-${appendfsync}`,
-    name: `SET NX PX pipeline, ${appendfsync}`,
-    how: `raw RESP over ${SOCKETS} sockets, 64 commands per pipeline, delete by script`,
-    durable: DURABLE[appendfsync],
-    fencing: 'no',
-    nodeLoss: 'no: replication is asynchronous',
-    expiry: 'TTL of each lock',
-    client: import.meta.url,
-    locksPerBlock: 64,
-    concurrencies: [8, 64, 256, 512],
-    ...(appendfsync === 'always' ? { target: 1 } : {}),
-    start: (cluster) => startRedises(cluster, 1, appendfsync),
-  };
-}
-
-export const REDIS_PIPELINE: readonly Alternative[] = [pipeline('always'), pipeline('everysec')];
+export const REDIS_PIPELINE: Alternative = {
+  key: 'redis-always',
+  name: 'SET NX PX pipeline, always',
+  client: import.meta.url,
+  locksPerBlock: 64,
+  concurrencies: [8, 64, 256, 512],
+  target: 1,
+  start: startOneRedis,
+};
 
 /** The commands of a block, and the offsets of the counters in their tokens. */
 interface Prepared {
@@ -177,7 +168,7 @@ function newToken(): string {
 }
 
 export async function connect(target: unknown, shape: Shape): Promise<LockClient> {
-  const [port] = (target as RedisTarget).ports;
+  const { port } = target as RedisTarget;
   const redis = new Redis({ port, host: '127.0.0.1' });
   await redis.script('LOAD', DELETE_IF_OWN);
   redis.disconnect();

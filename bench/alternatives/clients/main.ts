@@ -85,7 +85,7 @@ function poolsOf(library: string): string[] {
 
 await runScenario(command, async (cluster) => {
   const { url } = (await startSystem(cluster)).targets[0].server;
-  const redis = cluster.stopLater(await startDurableRedis(cluster.folder, 'always'));
+  const redis = cluster.stopLater(await startDurableRedis(cluster.folder));
   const rows: Compared[] = [];
   for (const { title, build, ours, theirs } of COMPARISONS) {
     const load = await build();

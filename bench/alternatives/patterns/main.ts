@@ -80,7 +80,7 @@ const failures: string[] = [];
 
 async function start(library: LibraryName, cluster: Cluster, setup: Setup = { processes }): Promise<Servers> {
   if (library === 'redlock' || library === 'redis-semaphore') {
-    const { port, pid } = cluster.stopLater(await startDurableRedis(cluster.folder, 'always'));
+    const { port, pid } = cluster.stopLater(await startDurableRedis(cluster.folder));
     return { urls: [`redis://127.0.0.1:${port}`], serverPids: [pid!], storePids: [] };
   }
   const system = await startSystem(cluster, library === 'etcd' ? { processes: 0 } : setup);

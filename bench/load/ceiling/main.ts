@@ -4,7 +4,7 @@
  * flight, and the ops that arrive meanwhile form the next entry. The difference between its latency and
  * Holdfast's is the cost of Holdfast itself.
  *
- * It is a child process of `npm run bench` and `npm run slo` (see runCeilingProgram). Its argument is a
+ * It is a child process of `npm run slo` (see runCeilingProgram). Its argument is a
  * CeilingSettings as JSON, and it prints its result as one line of JSON.
  */
 import { setTimeout as sleep } from 'node:timers/promises';

@@ -132,17 +132,6 @@ const TOOLS = {
       goBuild('kustomize', '5.8.2', 'sigs.k8s.io/kustomize/kustomize/v5'),
     ],
   },
-  nats: {
-    title: 'nats-server',
-    variable: 'HOLDFAST_NATS',
-    probe: printsVersion(/v(\d+\.\d+\.\d+)/),
-    // The first version with sync_interval "always".
-    minVersion: '2.10',
-    sources: [
-      installed('nats-server'),
-      goBuild('nats-server', '2.14.9', 'github.com/nats-io/nats-server/v2'),
-    ],
-  },
   nft: {
     title: 'nft',
     probe: runs,

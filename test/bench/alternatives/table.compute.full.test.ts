@@ -1,12 +1,6 @@
 import { expect, test } from 'vitest';
-import { NOT_COMPARED, ALTERNATIVES, OPTIONAL, REFERENCE } from '../../../bench/alternatives/list.ts';
-import {
-  exitCodeOf,
-  figureTables,
-  figuresOf,
-  guaranteeTable,
-  verdicts,
-} from '../../../bench/alternatives/table.ts';
+import { ALTERNATIVES, REFERENCE } from '../../../bench/alternatives/list.ts';
+import { exitCodeOf, figureTables, figuresOf, verdicts } from '../../../bench/alternatives/table.ts';
 import { measured, runs } from './figures.ts';
 import { aligned, markdownTable } from '../../../loadtest/report/text.ts';
 
@@ -37,7 +31,7 @@ test('being ahead of the raw pipeline requires a higher rate, not an equal one',
 
 test('an unavailable alternative fails the run if all are required', () => {
   const missing = { sweep: [], saturated: [], paced: [], missing: 'there is no Go to build one' };
-  const rows = figuresOf([runs('holdfast', [100]), runs('nats-always', [], missing)], REFERENCE);
+  const rows = figuresOf([runs('holdfast', [100]), runs('postgres-rows', [], missing)], REFERENCE);
   expect(verdicts(rows)).toEqual([]);
   expect(exitCodeOf(rows, true)).toBe(1);
   expect(exitCodeOf(rows, false)).toBe(0);
@@ -55,7 +49,7 @@ test('requests that failed or got no response are counted over all runs, and giv
 
 test('latencies at a rate that was not sustained are not shown', () => {
   const half = { offered: 500 };
-  const one = runs('etcd3', [100], { paced: [measured(250, half)] });
+  const one = runs('etcd-lock', [100], { paced: [measured(250, half)] });
   const [, [, row]] = figureTables(figuresOf([one], REFERENCE), 500);
   expect(row.slice(1)).toEqual(['50 %', 'not sustained', '']);
 });
@@ -75,12 +69,10 @@ test('columns are aligned, and Markdown cells are escaped', () => {
   ).toBe('|  | a\\|b |\n| --- | --- |\n| x | 1 |');
 });
 
-test('every alternative has a unique key and lists its guarantees', () => {
-  const keys = [...ALTERNATIVES, ...OPTIONAL].map(({ key }) => key);
+test('every alternative has a unique key, and ascending concurrencies', () => {
+  const keys = ALTERNATIVES.map(({ key }) => key);
   expect(new Set(keys).size).toBe(keys.length);
   expect(ALTERNATIVES.some(({ key }) => key === REFERENCE)).toBe(true);
-  for (const row of guaranteeTable(ALTERNATIVES)) for (const cell of row.slice(1)) expect(cell).not.toBe('');
   for (const { concurrencies } of ALTERNATIVES)
     expect([...concurrencies].sort((a, b) => a - b)).toEqual(concurrencies);
-  expect(NOT_COMPARED.map(({ name }) => name)).toEqual(['Consul']);
 });

@@ -1,18 +1,8 @@
 import { expect, it } from 'vitest';
-import { measureMachine } from '../../bench/costs/worker/machine.ts';
 import { EFFECT_BYTES_MAX } from '../../src/lock/journal/effects.ts';
 import { expire } from '../../src/lock/machine.ts';
 import { TimingWheel } from '../../src/lock/table/timing-wheel.ts';
 import { SlotRig } from './slot-rig.ts';
-
-it('the microbenchmark runs, and a lock takes the expected number of journal bytes', () => {
-  const report = measureMachine(20_000, 8);
-  for (const value of [report.acquireNs, report.pairNs, report.renewNs, report.getNs, report.expireNs]) {
-    expect(value).toBeGreaterThan(0);
-  }
-  expect(report.pairJournalBytes).toBeLessThan(70);
-  expect(report.pairJournalBytes).toBeGreaterThan(40);
-});
 
 it('claims that expire together are ended in steps, with other ops decided in between', () => {
   const wheel = new TimingWheel(0);
