@@ -2,7 +2,6 @@ package holdfast
 
 import (
 	"context"
-	"errors"
 	"reflect"
 	"time"
 )
@@ -33,8 +32,8 @@ func (l *Lock) Renew(ctx context.Context, options ...AcquireOption) error {
 		return sessionBound("renewed alone")
 	}
 	c := &change{call: call{request: l.renewRequest(), giveUpAt: time.Now().Add(l.client.conn.timeout)}}
-	c.TTLMs, c.Metadata = p.TTLMs, p.Metadata
-	err = l.client.await(ctx, func(finish func(*Error)) {
+	c.TTLMs, c.Metadata, c.isFinal = p.TTLMs, p.Metadata, l.isFiring
+	return l.client.await(ctx, func(finish func(*Error)) {
 		c.finish = finish
 		if l.check(time.Now()) == 0 {
 			finish(lostError(l.name, l.ended, l.failure))
@@ -42,10 +41,6 @@ func (l *Lock) Renew(ctx context.Context, options ...AcquireOption) error {
 			l.sendChange()
 		}
 	}, func() { l.cancelChange(c) })
-	if errors.Is(err, ErrLockLost) {
-		l.mayHaveNoticed.Store(true)
-	}
-	return err
 }
 
 // sendChange sends the oldest change. Like the methods below, it needs the mutex.

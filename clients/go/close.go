@@ -1,6 +1,7 @@
 package holdfast
 
 import (
+	"log/slog"
 	"slices"
 	"time"
 )
@@ -20,7 +21,8 @@ func Grace(grace time.Duration) CloseOption {
 	return func(p *closeParams) { p.grace, p.hasGrace = grace, true }
 }
 
-// LeaveLocks lets all locks and sessions expire, also those in use. It makes the default [Grace] 0.
+// LeaveLocks lets all locks and sessions expire, also those in use, and running firings are lost. It makes
+// the default [Grace] 0.
 func LeaveLocks() CloseOption {
 	return func(p *closeParams) { p.leavesLocks = true }
 }
@@ -28,6 +30,8 @@ func LeaveLocks() CloseOption {
 // Close fails open calls with [ErrClosed], and cancels the contexts of all locks and sessions. A lock is
 // in use if its holder has ever called Context, Err or Remaining. Close waits up to 2 s for such holders
 // to release. It then releases the locks that are not in use, and returns within about half a second.
+//
+// A running firing of [Client.Once] is in use too, but its context is not cancelled, so that it can finish.
 //
 // A lock that is still in use, and its session, are renewed until the holder releases it or the process
 // exits. Otherwise only a log handler or token function that blocks outlives Close. The error is always nil.
@@ -58,7 +62,9 @@ func (c *Client) shutDown(p closeParams) {
 	c.conn.beginClosing()
 	held := c.allHeld()
 	for _, lock := range held {
-		lock.signal("closed")
+		if !lock.isFiring || p.leavesLocks {
+			lock.signal("closed")
+		}
 	}
 	awaited := slices.DeleteFunc(slices.Clone(held), func(l *Lock) bool { return !p.hasGrace && !l.isNeeded() })
 	giveUpAt := time.Now().Add(p.grace)
@@ -75,6 +81,12 @@ func (c *Client) shutDown(p closeParams) {
 		}
 	} else {
 		sessions = releaseUnused(held)
+	}
+	for _, lock := range held {
+		if lock.isFiring && !lock.isStopped {
+			const text = "the client has closed while a job is still running; if the process exits first, its firing can run again"
+			c.conn.log.add(slog.LevelWarn, text, "lock", lock.name)
+		}
 	}
 	if len(c.held) == 0 && c.finishing == 0 {
 		c.conn.mu.Unlock()

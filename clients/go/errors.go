@@ -46,6 +46,8 @@ type Error struct {
 	// Reason says why a lock is not held: "expired", "forced", "not_held", "session_ended", "closed",
 	// "released" or "detached".
 	Reason string
+	// WorkReturned says that the work of [Client.Once] returned nil, but its lock was lost. Its effects may stand.
+	WorkReturned bool
 	// RequestID finds a failure of the service in its log.
 	RequestID string
 

@@ -23,8 +23,6 @@ type Lock struct {
 	isFiring     bool
 	wasSentOnce  bool        // no copy of the acquire can still arrive
 	isInUse      atomic.Bool // the holder has checked for a loss, so Close does not release it
-	// The holder has seen the end of the lock, or has a channel that shows it. Once needs to know.
-	mayHaveNoticed atomic.Bool
 
 	// These are guarded by the connection's mutex.
 	ttl            time.Duration
@@ -65,9 +63,6 @@ func (l *Lock) Format(f fmt.State, _ rune) {
 // or detached. It has the values of the context that acquired the lock, but not its deadline.
 func (l *Lock) Context() context.Context {
 	l.isInUse.Store(true)
-	if l.isFiring {
-		return firingContext{checkedContext{l.ctx, l.Remaining}, l}
-	}
 	return checkedContext{l.ctx, l.Remaining}
 }
 
@@ -76,11 +71,7 @@ func (l *Lock) Remaining() time.Duration {
 	l.isInUse.Store(true)
 	l.client.conn.mu.Lock()
 	defer l.client.conn.mu.Unlock()
-	left := l.check(time.Now())
-	if left == 0 {
-		l.mayHaveNoticed.Store(true)
-	}
-	return left
+	return l.check(time.Now())
 }
 
 // Err returns nil if the lock can be trusted now. Otherwise the error is [ErrLockLost], with the reason.
@@ -95,7 +86,6 @@ func (l *Lock) err() error {
 	if l.check(time.Now()) > 0 {
 		return nil
 	}
-	l.mayHaveNoticed.Store(true)
 	return lostError(l.name, l.ended, l.failure)
 }
 

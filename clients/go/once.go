@@ -27,9 +27,9 @@ func Keep(keep time.Duration) AcquireOption {
 // false as soon as it has succeeded. If it fails, or its process dies, the next caller runs it. Firings of
 // one name don't overlap.
 //
-// The context of work ends with ctx, when the lock is lost, and at [Client.Close]. Work that returns nil
-// after that has failed, because it may have stopped early. Only after Close does its result count, if it
-// has neither asked for the context's Done channel nor seen the end in another way.
+// The context of work ends with ctx, and when the lock is lost. The work has then failed, even if it returns
+// nil. After ctx has ended, the lock stays held until work returns. To limit only the wait, use [Wait].
+// [Client.Close] lets work finish.
 //
 // If the success can't be recorded, the error has the code "not_recorded". Such a firing can run again, like
 // one whose process dies right after its work.
@@ -50,16 +50,25 @@ func (c *Client) Once(ctx context.Context, name, key string, work func(context.C
 	// The lock stays held after ctx has ended, so that the next caller does not start while this one stops.
 	defer context.AfterFunc(ctx, func() { lock.cancel(context.Cause(ctx)) })()
 	if err := work(lock.Context(), lock); err != nil {
-		if lost := lock.err(); lost != nil && !errors.Is(err, ErrLockLost) {
-			return true, errors.Join(err, lost)
-		}
-		return true, err
+		return true, lock.errorOfWork(err)
 	}
-	// The work may have read ctx itself.
-	if err := ctx.Err(); err != nil {
+	// If the lock is lost as well, recordSuccess reports that.
+	if err := ctx.Err(); err != nil && lock.err() == nil {
 		return true, err
 	}
 	return true, c.await(context.Background(), lock.recordSuccess, func() {})
+}
+
+// errorOfWork adds the loss of the lock, which may be why the work has failed.
+func (l *Lock) errorOfWork(err error) error {
+	if e := (*Error)(nil); errors.As(err, &e) && e.WorkReturned {
+		// It was a nested call's work that returned nil, not this one.
+		return &Error{Code: e.Code, Reason: e.Reason, Message: "the work has failed: " + err.Error(), cause: err}
+	}
+	if lost := l.err(); lost != nil && !errors.Is(err, ErrLockLost) {
+		return errors.Join(err, lost)
+	}
+	return err
 }
 
 func (p params) forFiring(key string, options []AcquireOption) (params, error) {
@@ -79,8 +88,11 @@ func (p params) forFiring(key string, options []AcquireOption) (params, error) {
 // outlast an outage. It needs the mutex.
 func (l *Lock) recordSuccess(finish func(*Error)) {
 	conn, now := l.client.conn, time.Now()
-	if l.timeToKeep(now) == 0 || (l.ended != "" && l.mayHaveNoticed.Load()) {
-		finish(lostError(l.name, l.ended, l.failure))
+	if l.check(now) == 0 {
+		lost := lostError(l.name, l.ended, l.failure)
+		lost.WorkReturned = true
+		lost.Message += "; its work has returned, so its effects may stand"
+		finish(lost)
 		return
 	}
 	l.end("released")
@@ -103,32 +115,4 @@ func (l *Lock) recordSuccess(finish func(*Error)) {
 		finish(&Error{Code: "not_recorded", Message: fmt.Sprintf(format, l.name, err.Message), cause: err})
 	}
 	conn.submit(k, 0)
-}
-
-// firingContext records whether the work may have seen that it was cancelled.
-type firingContext struct {
-	checkedContext
-	lock *Lock
-}
-
-// Done counts even before the cancellation, because nobody can tell whether the channel is read.
-func (c firingContext) Done() <-chan struct{} {
-	c.lock.mayHaveNoticed.Store(true)
-	return c.checkedContext.Done()
-}
-
-func (c firingContext) Err() error {
-	err := c.checkedContext.Err()
-	if err != nil {
-		c.lock.mayHaveNoticed.Store(true)
-	}
-	return err
-}
-
-// Value counts after the cancellation, because [context.Cause] may call nothing else.
-func (c firingContext) Value(key any) any {
-	if c.lock.ctx.Err() != nil {
-		c.lock.mayHaveNoticed.Store(true)
-	}
-	return c.checkedContext.Value(key)
 }

@@ -2,6 +2,7 @@ package holdfast
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"time"
 )
@@ -17,38 +18,32 @@ func TestOnlyAGivenKeepIsSent(t *testing.T) {
 	equal(t, len(s.requests["release"]), 2)
 }
 
-func TestWorkHasFailedOnlyIfItMayHaveSeenClose(t *testing.T) {
+func TestCloseLetsWorkFinish(t *testing.T) {
 	t.Parallel()
-	type step = func(context.Context, *Lock)
-	nothing := func(context.Context, *Lock) {}
-	readErr := func(ctx context.Context, _ *Lock) { _ = ctx.Err() }
-	for name, c := range map[string]struct {
-		before, after step
-		outcome       string
-	}{
-		"no check":       {nothing, nothing, "succeeded"},
-		"an earlier Err": {readErr, nothing, "succeeded"},
-		"Err":            {nothing, readErr, "failed"},
-		"Cause":          {nothing, func(ctx context.Context, _ *Lock) { _ = context.Cause(ctx) }, "failed"},
-		"a listener":     {func(ctx context.Context, _ *Lock) { context.AfterFunc(ctx, func() {}) }, nothing, "failed"},
-		"the lock's Err": {nothing, func(_ context.Context, l *Lock) { _ = l.Err() }, "failed"},
-		"Remaining":      {nothing, func(_ context.Context, l *Lock) { l.Remaining() }, "failed"},
-		"Renew":          {nothing, func(_ context.Context, l *Lock) { _ = l.Renew(background) }, "failed"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			s := newService(t)
-			client := s.client()
-			_, err := client.Once(background, "job", "monday", func(ctx context.Context, lock *Lock) error {
-				c.before(ctx, lock)
-				client.Shutdown(Grace(0))
-				c.after(ctx, lock)
-				return nil
-			})
-			equal(t, err == nil, c.outcome == "succeeded")
-			equal(t, s.next("release").Outcome, c.outcome)
+	s := newService(t)
+	client := s.client()
+	_, err := client.Once(background, "job", "monday", func(ctx context.Context, lock *Lock) error {
+		defer context.AfterFunc(ctx, func() {})()
+		client.Shutdown(Grace(0))
+		return errors.Join(ctx.Err(), lock.Err(), lock.Renew(ctx))
+	})
+	is(t, err, nil)
+	equal(t, s.next("release").Outcome, "succeeded")
+}
+
+func TestALossSaysWhoseWorkHasReturned(t *testing.T) {
+	t.Parallel()
+	client := newService(t).client()
+	var inner, outer *Error
+	_, err := client.Once(background, "outer", "monday", func(context.Context, *Lock) error {
+		_, err := client.Once(background, "inner", "monday", func(context.Context, *Lock) error {
+			return client.Shutdown(LeaveLocks())
 		})
-	}
+		equal(t, errors.As(err, &inner) && inner.WorkReturned, true)
+		return err
+	})
+	is(t, err, ErrLockLost)
+	equal(t, errors.As(err, &outer) && !outer.WorkReturned, true)
 }
 
 func TestWorkThatReturnsAfterItsCallerWasCancelledHasFailed(t *testing.T) {

@@ -293,9 +293,9 @@ class Campaign extends Remote {
 /** One call of `once`. */
 class Firing extends Remote {
   /** The result of the call. */
-  readonly ran: Promise<boolean>;
+  readonly ran: Promise<boolean> & { id: number };
 
-  constructor(driver: Driver, work: number, ran: Promise<boolean>) {
+  constructor(driver: Driver, work: number, ran: Firing['ran']) {
     super(driver, work);
     this.ran = ran;
   }
@@ -303,6 +303,16 @@ class Firing extends Remote {
   /** Waits until the work runs. Returns its lock. */
   started(): Promise<Held> {
     return this.claim('started', {});
+  }
+
+  /** Cancels the call in its language's way. The work goes on until the scenario ends it. */
+  cancel(): Promise<void> {
+    return this.driver.send('cancel', { target: this.ran.id });
+  }
+
+  /** Whether the work, which has started, has got its signal to stop. */
+  wasTold(): Promise<boolean> {
+    return this.send('wasTold');
   }
 
   /** Lets the work return, now or as soon as it runs. */

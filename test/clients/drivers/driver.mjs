@@ -81,6 +81,7 @@ const OPS = {
     return ran;
   },
   started: async (work, c) => keep(c, await work.started),
+  wasTold: async (work) => (await work.started).signal.aborted,
   endWork: (work, { fails }) => work.end(fails),
   cancel: (_, { target }) => aborters.get(target).abort({ code: 'cancelled', message: 'cancelled' }),
   get: (client, { name }) => client.get(name),
@@ -116,8 +117,8 @@ createInterface(process.stdin).on('line', async (line) => {
   const { id } = command;
   try {
     console.log(JSON.stringify({ id, result: await OPS[command.op](objects.get(command.target), command) }));
-  } catch ({ message, code, reason, holder, queueLength, retryAfterMs }) {
-    const error = { message, code, reason, owner: holder?.owner, queueLength, retryAfterMs };
+  } catch ({ message, code, reason, workReturned, holder, queueLength, retryAfterMs }) {
+    const error = { message, code, reason, workReturned, owner: holder?.owner, queueLength, retryAfterMs };
     console.log(JSON.stringify({ id, error }));
   }
 });

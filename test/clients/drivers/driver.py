@@ -9,7 +9,6 @@ import sys
 import threading
 from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from queue import Queue
@@ -24,6 +23,7 @@ Command = dict[str, Any]
 
 objects: dict[int, Any] = {}
 tasks: dict[int, asyncio.Task[None]] = {}
+stops: dict[int, threading.Event] = {}
 pool = ThreadPoolExecutor(max_workers=2_000)
 # A blocking call can be interrupted only on the main thread.
 for_main_thread: Queue[tuple[Callable[[], Any], Future[Any]] | None] = Queue()
@@ -99,6 +99,10 @@ class Work:
     def __init__(self) -> None:
         self.started: Future[Any] = Future()
         self.fails: Future[bool] = Future()
+        self._was_cancelled = False
+
+    def was_told(self) -> bool:
+        return self._was_cancelled if IS_ASYNC else bool(self.started.result().lost)
 
     def run(self, lock: object) -> None:
         self.started.set_result(lock)
@@ -107,15 +111,20 @@ class Work:
 
     async def run_async(self, lock: object) -> None:
         running = asyncio.wrap_future(pool.submit(self.run, lock))
-        with suppress(asyncio.CancelledError):
+        try:
             await asyncio.shield(running)
+        except asyncio.CancelledError:
+            self._was_cancelled = True
         await running
 
 
 async def once(client: Any, command: Command) -> bool:
     work = objects[command["work"]]
     arguments = command["name"], command["key"], work.run_async if IS_ASYNC else work.run
-    return bool((await call(command, client.once, *arguments, **lock_options_of(command))).ran)
+    options = lock_options_of(command)
+    if not IS_ASYNC:
+        options["stop"] = stops[command["id"]] = threading.Event()
+    return bool((await call(command, client.once, *arguments, **options)).ran)
 
 
 async def hold(client: Any, command: Command) -> list[int] | None:
@@ -157,6 +166,8 @@ async def perform(command: Command) -> Any:
             objects[command["id"]] = open_client(command)
         case "cancel" if IS_ASYNC:
             tasks[command["target"]].cancel()
+        case "cancel" if command["target"] in stops:
+            stops[command["target"]].set()
         case "cancel":
             signal.pthread_kill(threading.main_thread().ident or 0, signal.SIGINT)
         case "get":
@@ -196,6 +207,8 @@ async def perform(command: Command) -> Any:
             objects[command["id"]] = Work()
         case "once":
             return await once(target, command)
+        case "wasTold":
+            return target.was_told()
         case "endWork":
             target.fails.set_result(command["fails"])
         case "resign":
@@ -219,6 +232,7 @@ async def respond(command: Command) -> None:
             "message": repr(error),
             "code": getattr(error, "code", None),
             "reason": getattr(error, "reason", None),
+            "workReturned": getattr(error, "work_returned", None),
             "owner": holder and holder.owner,
             "queueLength": getattr(error, "queue_length", None),
             "retryAfterMs": getattr(error, "retry_after", 0) * 1000,

@@ -12,6 +12,7 @@ import { EVENTUALLY, scenario, stage, tapped, untilFree, untilQueued } from '../
 
 const HOUR_MS = 3_600_000;
 const PATIENTLY = { graceMs: HOUR_MS };
+const RENEWED_SOON = { ttlMs: 9_000 };
 const folder = useFolder();
 
 /** Returns whether the caller has run the firing. Its work succeeds at once. */
@@ -31,16 +32,13 @@ async function untilRecorded(name: string, outcome: string): Promise<void> {
   await until(async () => (await firingsOf(name))[0]?.outcome === outcome, EVENTUALLY);
 }
 
-/** Unlike a lock's signal, this does not count as noticing the loss. */
-async function untilClosing(client: Client): Promise<void> {
-  await until(
-    () =>
-      client.get('any').then(
-        () => false,
-        ({ code }) => code === 'closed',
-      ),
-    EVENTUALLY,
-  );
+async function untilRenewed(name: string): Promise<void> {
+  let leftMs = Infinity;
+  await until(async () => {
+    const earlierMs = leftMs;
+    leftMs = (await stage.witness.get(name)).holders[0].expiresInMs;
+    return leftMs > earlierMs + RENEWED_SOON.ttlMs / 10;
+  }, EVENTUALLY);
 }
 
 scenario('once: after a failure the next caller runs, and the rest stand by', async ({ client, name }) => {
@@ -95,7 +93,11 @@ scenario(
     await witness.forceRelease(name, { reason: 'test' });
     await lock.lost();
     await first.finish();
-    await expect(first.ran).rejects.toMatchObject({ code: 'lock_lost', reason: 'forced' });
+    await expect(first.ran).rejects.toMatchObject({
+      code: 'lock_lost',
+      reason: 'forced',
+      workReturned: true,
+    });
     expect(await runs(client, name, 'monday')).toBe(true);
   },
 );
@@ -107,48 +109,85 @@ scenario('once: a success is forgotten after its keep', async ({ client, name })
   await until(() => runs(client, name, 'monday'), EVENTUALLY);
 });
 
-for (const [when, graceMs] of [
-  ['during close', HOUR_MS],
-  ['after close has returned', 0],
-] as const) {
-  scenario(
-    `once: work that finishes ${when}, unaware of it, has succeeded`,
-    async ({ client, driver, name }) => {
-      const firing = await client.once(name, 'monday');
-      await firing.started();
-      const closing = client.close({ graceMs });
-      await (graceMs ? untilClosing(client) : closing);
-      await firing.finish();
-      // A close cancels the task of the work, which therefore can't be unaware of it.
-      if (driver.language === 'Python with asyncio') {
-        await expect(firing.ran).rejects.toMatchObject({ code: 'lock_lost', reason: 'closed' });
-        await untilRecorded(name, 'failed');
-      } else {
-        expect(await firing.ran).toBe(true);
-        expect(await firingsOf(name)).toMatchObject([{ outcome: 'succeeded' }]);
-      }
-      await closing;
-      await untilFree(name);
-    },
-  );
-}
+// The first rule: closing lets running firings finish.
 
 scenario(
-  'once: work that has seen the signal of close has failed, even if it returns',
+  'once: a close ends the standbys, and waits for the work without a signal',
   async ({ client, name }) => {
-    const names = [`${name}/throws`, `${name}/returns`];
-    const [throws, returns] = await Promise.all(names.map((one) => client.once(one, 'monday')));
-    const locks = await Promise.all([throws.started(), returns.started()]);
-    const closing = client.close(PATIENTLY);
-    for (const lock of locks) expect(await lock.lost()).toBe('closed');
-    await throws.fail();
-    await returns.finish();
-    await expect(throws.ran).rejects.toThrow();
-    await expect(returns.ran).rejects.toMatchObject({ code: 'lock_lost', reason: 'closed' });
+    const [succeeds, fails] = [await client.once(name, 'monday'), await client.once(`${name}/2`, 'monday')];
+    await Promise.all([succeeds.started(), fails.started()]);
+    const standby = await client.once(name, 'monday');
+    await untilQueued(name, 1);
+    let isClosed = false;
+    const closing = client.close(PATIENTLY).then(() => (isClosed = true));
+    await expect(standby.ran).rejects.toMatchObject({ code: 'closed' });
+    await fails.fail();
+    await expect(fails.ran).rejects.toThrow(/the work failed/);
+    await untilRecorded(`${name}/2`, 'failed');
+    expect([await succeeds.wasTold(), isClosed]).toEqual([false, false]);
+    await succeeds.finish();
     await closing;
-    for (const one of names) await untilRecorded(one, 'failed');
+    expect(await firingsOf(name)).toMatchObject([{ outcome: 'succeeded', attempts: 1 }]);
+    expect(await succeeds.ran).toBe(true);
   },
 );
+
+scenario(
+  'once: work that outlasts a close is logged, renewed and recorded',
+  async ({ client, driver, name }) => {
+    const firing = await client.once(name, 'monday', RENEWED_SOON);
+    const lock = await firing.started();
+    await client.close({ graceMs: 0 });
+    const isLogged = (line: string): boolean => line.includes(name) && line.includes('still running');
+    await until(() => driver.stderr.split('\n').some(isLogged), EVENTUALLY);
+    await untilRenewed(name);
+    await lock.renew();
+    expect(await firing.wasTold()).toBe(false);
+    await firing.finish();
+    expect(await firing.ran).toBe(true);
+    expect(await firingsOf(name)).toMatchObject([{ outcome: 'succeeded' }]);
+    await untilFree(name);
+  },
+);
+
+// The second rule: work that was told to stop has failed, whatever it returns.
+
+scenario('once: a close that leaves locks to expire is a loss', async ({ client, name }) => {
+  const firing = await client.once(name, 'monday');
+  await firing.started();
+  const closing = client.close({ release: false, ...PATIENTLY });
+  await until(() => firing.wasTold(), EVENTUALLY);
+  await firing.finish();
+  await expect(firing.ran).rejects.toMatchObject({ code: 'lock_lost', reason: 'closed', workReturned: true });
+  await closing;
+  await untilRecorded(name, 'failed');
+});
+
+scenario('once: a loss after a close still reaches the work', async ({ client, witness, name }) => {
+  const firing = await client.once(name, 'monday', RENEWED_SOON);
+  await firing.started();
+  await client.close({ graceMs: 0 });
+  await witness.forceRelease(name, { reason: 'test' });
+  await until(() => firing.wasTold(), EVENTUALLY);
+  await firing.finish();
+  await expect(firing.ran).rejects.toMatchObject({ code: 'lock_lost', workReturned: true });
+});
+
+scenario('once: cancelled work keeps its lock until it returns, and has failed', async ({ client, name }) => {
+  const firing = await client.once(name, 'monday', RENEWED_SOON);
+  await firing.started();
+  const standby = await client.once(name, 'monday');
+  await untilQueued(name, 1);
+  for (const call of [standby, firing]) await call.cancel();
+  await expect(standby.ran).rejects.toMatchObject({ code: 'cancelled' });
+  await until(() => firing.wasTold(), EVENTUALLY);
+  await untilQueued(name, 0);
+  await untilRenewed(name);
+  await firing.finish();
+  await expect(firing.ran).rejects.toMatchObject({ code: 'cancelled' });
+  await untilRecorded(name, 'failed');
+  expect(await runs(client, name, 'monday')).toBe(true);
+});
 
 scenario('once: the record survives a lost response', async (scene) => {
   const { tap, client } = await tapped(scene);
@@ -227,7 +266,8 @@ scenario('a lock that is kept during close stays held', async ({ client, relay, 
 
 describe.concurrent('once between languages', () => {
   test('the clients and the command agree on one firing', async ({ task }) => {
-    const name = task.id;
+    // An id may begin with a dash, which the command would take for an option.
+    const name = `job${task.id}`;
     const clients = await stage.clients();
     const command = (script: string) =>
       holdfast(

@@ -139,7 +139,7 @@ func perform(ctx context.Context, c command) (any, error) {
 	case "nextLeadership":
 		leadership, err, _ := target.(campaign).next()
 		return store(c, leadership), err
-	case "work", "once", "started", "endWork":
+	case "work", "once", "started", "endWork", "wasTold":
 		return performOnce(ctx, target, c)
 	case "resign":
 		target.(campaign).stop()
@@ -204,12 +204,13 @@ func open(c command) error {
 }
 
 func optionsOf(c command) []holdfast.AcquireOption {
-	options := []holdfast.AcquireOption{holdfast.Owner(c.Owner)}
+	var options []holdfast.AcquireOption
 	addIf := func(isSet bool, option holdfast.AcquireOption) {
 		if isSet {
 			options = append(options, option)
 		}
 	}
+	addIf(c.Owner != "", holdfast.Owner(c.Owner))
 	addIf(c.TTLMs > 0, holdfast.TTL(c.TTLMs*time.Millisecond))
 	addIf(c.WaitMs > 0, holdfast.Wait(c.WaitMs*time.Millisecond))
 	addIf(c.LockDelayMs > 0, holdfast.LockDelay(c.LockDelayMs*time.Millisecond))
@@ -278,7 +279,7 @@ func describeError(err error) fields {
 		described["code"] = "cancelled"
 	}
 	if e := (*holdfast.Error)(nil); errors.As(err, &e) {
-		described["code"], described["reason"] = e.Code, e.Reason
+		described["code"], described["reason"], described["workReturned"] = e.Code, e.Reason, e.WorkReturned
 		described["queueLength"], described["retryAfterMs"] = e.QueueLength, e.RetryAfter.Milliseconds()
 		if e.Holder != nil {
 			described["owner"] = e.Holder.Owner

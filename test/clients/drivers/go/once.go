@@ -12,15 +12,23 @@ import (
 type work struct {
 	started chan *holdfast.Lock
 	fails   chan bool
+	done    *<-chan struct{} // of its context
 }
 
 func performOnce(ctx context.Context, target any, c command) (any, error) {
 	switch c.Op {
 	case "work":
-		objects.Store(c.ID, work{make(chan *holdfast.Lock, 1), make(chan bool, 1)})
+		objects.Store(c.ID, work{make(chan *holdfast.Lock, 1), make(chan bool, 1), new(<-chan struct{})})
 		return nil, nil
 	case "started":
 		return store(c, <-target.(work).started), nil
+	case "wasTold":
+		select {
+		case <-*target.(work).done:
+			return true, nil
+		default:
+			return false, nil
+		}
 	case "endWork":
 		target.(work).fails <- c.Fails
 		return nil, nil
@@ -36,7 +44,8 @@ func performOnce(ctx context.Context, target any, c command) (any, error) {
 	return target.(*holdfast.Client).Once(ctx, c.Name, c.Key, w.(work).run, options...)
 }
 
-func (w work) run(_ context.Context, lock *holdfast.Lock) error {
+func (w work) run(ctx context.Context, lock *holdfast.Lock) error {
+	*w.done = ctx.Done()
 	w.started <- lock
 	if <-w.fails {
 		return errors.New("the work failed")

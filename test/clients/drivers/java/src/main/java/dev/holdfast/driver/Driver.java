@@ -97,6 +97,7 @@ public final class Driver {
       case "work" -> keep(new Work());
       case "once" -> once(request(target), (Work) OBJECTS.get(number("work", 0)));
       case "started" -> keep(((Work) target).started.join());
+      case "wasTold" -> ((Work) target).started.join().ended().isDone();
       case "endWork" -> ((Work) target).fails.complete((Boolean) command.get("fails"));
       case "renew" -> run(() -> renew((HeldLock) target));
       case "open" -> keep(open());
@@ -260,6 +261,7 @@ public final class Driver {
     }
     if (e instanceof LockLostException lost) {
       fields.put("reason", lost.reason());
+      fields.put("workReturned", lost.workReturned());
     } else if (e instanceof LockHeldException held) {
       fields.put("queueLength", held.queueLength());
       held.holder().ifPresent(holder -> fields.put("owner", holder.owner()));
