@@ -66,7 +66,7 @@ class Service:
             "127.0.0.1",
             0,
             process_request=self._handshake,
-            select_subprotocol=lambda *_: Subprotocol("holdfast.v1.3.json"),
+            select_subprotocol=lambda *_: Subprotocol("holdfast.v1.4.json"),
         )
         self.url = f"http://127.0.0.1:{self._server.socket.getsockname()[1]}"
 

@@ -35,7 +35,11 @@ class Scene:
         """Exactly these requests arrive. A label is one letter: the owner, or else the name."""
         requests = [self.service.next(op) for _ in labels]
         self.sync()
-        assert "".join(one.get("owner", one["name"]) for one in requests) == labels
+        owners = [one.get("owner", "") for one in requests]
+        names = [one["name"] for one in requests]
+        assert (
+            "".join(own if len(own) == 1 else name for own, name in zip(owners, names, strict=True)) == labels
+        )
         assert self.service.requests[op].empty()
         return requests
 

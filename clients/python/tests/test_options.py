@@ -52,7 +52,7 @@ def test_acquire_all_needs_different_names(client: Holdfast, names: Any) -> None
 def test_options_are_sent_in_milliseconds(client: Holdfast, service: Service) -> None:
     client.acquire("a", ttl=timedelta(minutes=1), lock_delay=1.5, limit=3, permits=1, metadata={"n": 1})
     request = service.next("acquire")
-    del request["id"], request["lockToken"]
+    del request["id"], request["lockToken"], request["owner"]
     assert request == {
         "op": "acquire",
         "name": "a",

@@ -49,6 +49,7 @@ def test_a_child_uses_the_client_and_leaves_the_parents_lock_alone(service: Serv
     parent, child, later = (service.next("acquire") for _ in range(3))
     assert parent.socket is later.socket is not child.socket
     assert len({parent["lockToken"], child["lockToken"], later["lockToken"]}) == 3
+    assert parent["owner"] == later["owner"] != child["owner"]
     assert [service.next("release")["name"] for _ in range(3)] == ["child", "later", "parent"]
 
 

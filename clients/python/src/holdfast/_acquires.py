@@ -11,7 +11,7 @@ from . import _limits as limits
 from ._blocks import Entry
 from ._call import Call
 from ._claim import Claim, Grant
-from ._errors import ClosedError, HoldfastError, UnavailableError, error_of, held_error, is_unknown, too_old
+from ._errors import ClosedError, HoldfastError, UnavailableError, error_of, held_error
 from ._keeper import Keeper
 from ._long_queue import LongQueue
 from ._loop import now
@@ -126,8 +126,6 @@ def _pause_after(call: Call, response: Message) -> float:
     # An earlier copy was granted, and that claim ended before the client heard of it.
     if code == "not_held" and now() < call.give_up_at:
         return limits.BACKOFF
-    if is_unknown(response, "firing"):
-        raise too_old("once")
     is_held = code in ("lock_held", "wait_timeout")
     error = held_error(response, call.name, call.wait_until > 0) if is_held else error_of(response)
     # The service ends a long wait that was not continued in time. A quota may be free later.

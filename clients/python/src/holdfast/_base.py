@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import os
 import ssl
 import weakref
@@ -102,7 +103,10 @@ class Acquirer:
 
     def _acquire(self, wrap: Wrap, name: str, options: LockOptions) -> Operation:
         stop = cast(Message, options).pop("_stop", None)
+        is_standby = cast(Message, options).pop("_standby", False)
         arguments = name_of(name), *self._arguments_of(options)
+        if is_standby:
+            arguments[1].fields["standby"] = True
         core = self._core()
         work: Work[Claim] = partial(core.acquire, *arguments)
         if stop is not None:
@@ -120,6 +124,11 @@ class Acquirer:
         # A block passes its entry as an option, because a subclass may override `acquire`.
         entry = cast(Message, options).pop("_entry", None)
         return params_of(self._defaults, options), self._session, entry
+
+
+def for_election(options: LockOptions) -> LockOptions:
+    """A follower waits for ever by design, which the service must not report as a stuck lock."""
+    return cast(LockOptions, {"wait": math.inf, **options, "_standby": True})
 
 
 def check_not_decorated(name: object) -> None:
@@ -151,7 +160,8 @@ class BaseClient(Acquirer):
         api_key: a key, or a function that returns the current access token for each new connection.
         ca_file: a PEM file with the certificate authorities to trust, instead of the system's.
         ssl_context: full control over TLS, instead of `ca_file`.
-        owner, ttl: the defaults of this client's locks.
+        owner, ttl: the defaults of this client's locks. Without an owner, they name this process, as in
+            "orders@web-2:4711". An empty one turns that off.
         timeout: how long a call may take beyond its `wait`.
         """
         urls = urls_of(url)
@@ -198,7 +208,7 @@ class BaseClient(Acquirer):
 
     def _adopt(self, wrap: Wrap, handle: Handle, max_hold: Seconds) -> Operation:
         arguments, core = (adoption_of(handle), max_hold_of(max_hold)), self._core()
-        return holding(core, partial(core.adopt, *arguments), wrap)
+        return holding(core, partial(core.adopt, *arguments, self._defaults.get("owner")), wrap)
 
     def _open_session(self, wrap: Wrap, ttl: Seconds | None, owner: str | None) -> Operation:
         fields, core = _defaults_of(self._defaults, ttl, owner), self._core()

@@ -117,13 +117,13 @@ class Cluster:
         return True
 
     def _is_replaced(self, link: Link) -> bool:
-        return link.restore is not None and link.restore < self.restore
+        return link.restore < self.restore
 
     def _learn(self, link: Link) -> None:
         if link.cluster != self.id or self._is_replaced(link):
             return
         self._is_embedded = link.is_embedded
-        if link.restore is not None and link.restore > self.restore:
+        if link.restore > self.restore:
             self.restore = link.restore
             self._restored()
 

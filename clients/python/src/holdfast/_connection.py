@@ -29,6 +29,7 @@ from ._leaving import RENEWALS, Delays
 from ._link import PING, Link
 from ._loop import now, settle
 from ._open_calls import OpenCalls
+from ._owner import process_owner
 from ._runtime import Runtime
 from ._values import Message
 
@@ -62,6 +63,8 @@ class Connection:
         self.is_closing = False
         self._settings = settings
         self._listener = listener
+        # A child process gets a connection of its own.
+        self._default_owner = process_owner()
         self._dialer = Dialer(
             runtime, settings, self._pause_max, self._report, self._start_over, self._leave_older_copy
         )
@@ -82,6 +85,8 @@ class Connection:
         # Seconds for which no server has responded, or has accepted the wait or watch `_stalled`.
         self._outage = 0.0
         self._stalled: Call | None = None
+        # The reasons of this outage that have had their warning.
+        self._warned: set[str] = set()
         self._left_at = -math.inf
         # The last two times that the client left a server because of a rejection, oldest first.
         self._left_for_rejection_at: tuple[float, float] = (-math.inf, -math.inf)
@@ -175,6 +180,11 @@ class Connection:
             request["waitMs"] = math.ceil(min(wait, limits.WAIT_MAX) * 1000)
         if wait > limits.CONTINUE_AFTER:
             call.resend_at = call.sent_at + limits.CONTINUE_AFTER
+        if not self._link.is_current:
+            # 0.12.0 knows neither field. It gets no default owner, which an adopted lock would keep there.
+            request.pop("owner" if call.op == "adopt" else "standby", None)
+        elif call.op == "session.open" or (call.op in ("acquire", "adopt") and "sessionId" not in request):
+            request.setdefault("owner", self._default_owner)
         self._link.send(request)
         if self._flow_control.count(call):
             self._link.send(PING)
@@ -401,6 +411,8 @@ class Connection:
             logging.DEBUG if self._trouble else logging.WARNING, f"Reconnecting: {error}"
         )
         self._trouble = error
+        if self._warned:
+            self._warn_of_new_reason()
 
     def _pause_max(self) -> float:
         """A lock is lost if its renewal is late, so the pauses between attempts shrink with its time."""
@@ -432,12 +444,22 @@ class Connection:
         is_linked = self._link is not None and self._quiet < limits.SILENCE
         if is_linked and self._stalled not in self._calls.unconfirmed:
             self._stalled, self._outage = next(iter(self._calls.unconfirmed), None), 0.0
+            self._warned.clear()
         elif self._open:
-            before, self._outage = self._outage, self._outage + elapsed
-            if before < min(self.timeout, limits.OUTAGE_WARNING) <= self._outage:
-                urls = ", ".join(self._settings.urls)
-                cause = self.timeout_of(self._stalled or next(iter(self._open.values())))
-                self.runtime.log.warning(f"Holdfast is unavailable at {urls}, still trying: {cause}")
+            self._outage += elapsed
+            if self._outage >= min(self.timeout, limits.OUTAGE_WARNING):
+                self._warn_of_new_reason()
+
+    def _warn_of_new_reason(self) -> None:
+        call = self._stalled or next(iter(self._open.values()), None)
+        reason = f"{self.cluster.doubt or self._trouble or (call and call.rejection and call.rejection.code)}"
+        if call is None or reason in self._warned:
+            return
+        if len(self._warned) >= limits.OUTAGE_REASONS_MAX:
+            self._warned.clear()
+        self._warned.add(reason)
+        urls = ", ".join(self._settings.urls)
+        self.runtime.log.warning(f"Holdfast is unavailable at {urls}, still trying: {self.timeout_of(call)}")
 
     # ---- ticks, which run while there is something to do
 

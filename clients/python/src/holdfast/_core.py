@@ -14,7 +14,7 @@ from ._call import Call
 from ._claim import Claim, Grant
 from ._connection import Connection
 from ._dialer import Settings
-from ._errors import ClosedError, HoldfastError, UnavailableError, error_of, is_unknown, lost_error, too_old
+from ._errors import ClosedError, HoldfastError, UnavailableError, error_of, lost_error
 from ._group_acquire import GroupAcquiring
 from ._http import HttpCall
 from ._job import in_task
@@ -32,12 +32,6 @@ def _new_tokens() -> Iterator[str]:
     while True:
         block = os.urandom(1024).hex()
         yield from (block[at : at + 32] for at in range(0, len(block), 32))
-
-
-def _rejection_of_adopt(name: str, response: Message) -> HoldfastError:
-    if response["code"] == "not_held":
-        return lost_error(name, "not_held")
-    return too_old("adopt") if is_unknown(response, "op") else error_of(response)
 
 
 class Core:
@@ -81,7 +75,7 @@ class Core:
             request = request | {"sessionId": next(self._tokens)}
         raise UnavailableError("The session was opened, but its TTL had passed when the response came")
 
-    async def adopt(self, handle: Adoption, max_hold: float) -> Claim:
+    async def adopt(self, handle: Adoption, max_hold: float, owner: str | None) -> Claim:
         """Exchanges the handle's token for a new one, so that only one adopter wins."""
         token, give_up_at = next(self._tokens), now() + self.connection.timeout
         request: Message = {
@@ -92,6 +86,8 @@ class Core:
         }
         if handle.ttl_ms is not None:
             request["ttlMs"] = handle.ttl_ms
+        if owner is not None:
+            request["owner"] = owner
         may_hold = False
         try:
             while now() < give_up_at:
@@ -100,8 +96,10 @@ class Core:
                     response = await self.connection.ask(call)
                 finally:
                     may_hold |= call.may_arrive_late(response)
+                if response.get("code") == "not_held":
+                    raise lost_error(handle.name, "not_held")
                 if "code" in response:
-                    raise _rejection_of_adopt(handle.name, response)
+                    raise error_of(response)
                 may_hold = True
                 claim = Claim(self._keeper, Grant(call, response, max_hold))
                 if self.connection.is_closing:

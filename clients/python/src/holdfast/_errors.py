@@ -109,15 +109,10 @@ def ttl_pending(name: str, pending_ms: float) -> HoldfastError:
     return error_of({"code": "ttl_pending", "detail": f"{detail}, so it can't be extended beyond that"})
 
 
-def too_old(what: str) -> HoldfastError:
-    error = HoldfastError(f"The server is too old for {what}: upgrade it to 0.12.0 or later")
+def too_old(url: str) -> HoldfastError:
+    error = HoldfastError(f"The server is too old for this client: upgrade {url} to 0.12.0 or later")
     error.code = "server_too_old"
     return error
-
-
-def is_unknown(response: Message, field: str) -> bool:
-    """Whether the server has rejected a field that this client has checked, and so does not know it."""
-    return any(problem["pointer"] == f"/{field}" for problem in response.get("errors", ()))
 
 
 def unavailable_error(message: str, cause: BaseException | None) -> UnavailableError:

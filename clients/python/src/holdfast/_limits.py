@@ -26,6 +26,9 @@ TIMEOUT: Final = 10
 TIMEOUT_MIN: Final = 0.1
 TIMEOUT_MAX: Final = 86_400
 PAGE_SIZE: Final = 100
+DEFAULT_OWNER_BYTES_MAX: Final = 64
+# Of the program's name in the default owner, however long the host name is.
+PROGRAM_BYTES_KEPT: Final = 12
 # How long a closing client waits for the holders of its locks.
 GRACE: Final = 2.0
 GRACE_MAX: Final = 86_400
@@ -96,6 +99,8 @@ PATIENCE: Final = 10.0
 NEXT_ADDRESS: Final = 0.25
 # An outage is reported after this time, or after `timeout` if that is shorter.
 OUTAGE_WARNING: Final = 10.0
+# The reasons of one outage for which the client remembers that it has warned.
+OUTAGE_REASONS_MAX: Final = 64
 # A watch with a timeout reads its lock after this share of the timeout without a state.
 WATCH_CHECK: Final = 1 / 3
 # Open attempts to connect to one URL.

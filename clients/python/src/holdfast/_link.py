@@ -31,19 +31,21 @@ PING: Message = {"id": 0, "op": "ping"}
 
 _encode = json.JSONEncoder(separators=(",", ":"), check_circular=False).encode
 _decode = json.JSONDecoder().raw_decode
-# A server that knows only the second names no cluster, which shows that it is too old.
-_PROTOCOLS = [Subprotocol("holdfast.v1.3.json"), Subprotocol("holdfast.v1.json")]
+# Every server accepts the last one, so its first response can show that it is too old.
+_PROTOCOLS = [Subprotocol(f"holdfast.{version}.json") for version in ("v1.4", "v1.3", "v1")]
 
 
 class Link:
     # These are set by the response to the first ping.
     cluster: str
     is_embedded: bool
-    # It rises with each restore of the cluster. None if the server does not tell.
-    restore: int | None
+    # It rises with each restore of the cluster.
+    restore: int
     load: int
     region: str | None
     opened_at: float
+    # Whether the server is newer than 0.12.0.
+    is_current: bool
 
     def __init__(self, runtime: Runtime, url: str, address: Address, socket: Socket) -> None:
         self.url = url
@@ -78,10 +80,10 @@ class Link:
             response = json.loads(welcome)
             if "status" not in response:
                 raise ValueError("it does not speak Holdfast's protocol")
-            if "cluster" not in response:
-                raise error_of(response) if "code" in response else too_old("this client")
+            if "restore" not in response:
+                raise error_of(response) if "code" in response else too_old(url)
             link.cluster, link.is_embedded = response["cluster"], response["storage"] == "embedded"
-            link.restore = response.get("restore", 0 if link.is_embedded else None)
+            link.restore, link.is_current = response["restore"], protocol.subprotocol == _PROTOCOLS[0]
             link.load, link.region, link.opened_at = response["load"], response.get("region"), now()
         except InvalidStatus as error:
             raise problem_of(url, error.response.status_code, error.response.body) from None

@@ -10,7 +10,7 @@ from functools import cached_property, partial, wraps
 from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar, overload
 
 from . import _limits as limits
-from ._base import Acquirer, BaseClient, check_not_decorated, inherited_watch, nothing_to_undo
+from ._base import Acquirer, BaseClient, check_not_decorated, for_election, inherited_watch, nothing_to_undo
 from ._blocks import Blocks, Entry, Exit
 from ._claim import Claim
 from ._errors import HoldfastError, LockHeldError, LockLostError
@@ -227,8 +227,7 @@ class _Locks(Acquirer):
 
     def elect(self, name: str, **options: Unpack[LockOptions]) -> LockContext[Lock]:
         """Like `lock`, but waits without a limit by default. The block is one leadership."""
-        options.setdefault("wait", math.inf)
-        return self.lock(name, **options)
+        return self.lock(name, **for_election(options))
 
     @overload
     def campaign(

@@ -1,0 +1,37 @@
+"""The default owner, such as "orders@web-2:4711"."""
+
+from __future__ import annotations
+
+import os
+import re
+import socket
+import sys
+from pathlib import PurePath
+
+from . import _limits as limits
+
+
+def process_owner() -> str:
+    """Empty without a host name. A child process must call it again."""
+    return owner_of(_program(), socket.gethostname(), os.getpid())
+
+
+def owner_of(program: str, host: str, pid: int) -> str:
+    """Follows "The default owner" in docs/internals/clients.md."""
+    if not host:
+        return ""
+    name = re.sub(r"[^\w.-]", "_", program or "_").encode()
+    host = re.sub(r"[^\w.-]", "_", host, flags=re.ASCII)
+    left = limits.DEFAULT_OWNER_BYTES_MAX - len(f"@:{pid}")
+    host_max = left - min(len(name), limits.PROGRAM_BYTES_KEPT)
+    if len(host) > host_max:
+        host = host.partition(".")[0][-host_max:]
+    return f"{name[: left - len(host)].decode(errors='ignore')}@{host}:{pid}"
+
+
+def _program() -> str:
+    script = sys.argv[0] if sys.argv else ""
+    if script in ("", "-", "-c", "-m"):
+        return "python"
+    path = PurePath(script)
+    return path.parent.name if path.name == "__main__.py" else path.name.removesuffix(".py")
