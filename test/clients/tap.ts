@@ -15,6 +15,7 @@ export interface TappedRequest {
   readonly owner?: string;
   readonly ttlMs?: number;
   readonly sentOnce?: boolean;
+  readonly standby?: boolean;
   /** Only in the binary protocol. */
   readonly bytes?: Buffer;
 }
@@ -36,6 +37,7 @@ const BINARY_OPS: Record<number, string> = {
 const OPTIONAL = 2;
 const EXTENSION = 128;
 const SENT_ONCE = 16;
+const STANDBY = 64;
 
 export class Tap {
   readonly requests: TappedRequest[] = [];
@@ -238,7 +240,7 @@ function decode(frame: Buffer): TappedRequest[] {
       id: frame.readUInt32LE(at + 4),
       op,
       ttlMs,
-      ...(op === 'acquire' && labelsOf(bytes)),
+      ...(op === 'acquire' && { ...labelsOf(bytes), standby: (frame[at + 3] & STANDBY) !== 0 }),
       sentOnce: (frame[at + 3] & SENT_ONCE) !== 0,
     });
   }

@@ -9,7 +9,7 @@ import { CommandError, Exit } from '../exit.ts';
 import type { Layout } from './fitting.ts';
 import { isTerminal, printHint, type Row, writeJson, writeTable } from './output.ts';
 import { withinRateLimit } from './rate-limit.ts';
-import { serversOf, serverTooOld, type Service, type ServiceFlags } from './service.ts';
+import { serversOf, type Service, type ServiceFlags } from './service.ts';
 import { quoted, showDuration } from './text.ts';
 
 export interface SkipFlags extends ServiceFlags {
@@ -150,9 +150,6 @@ class JobRoutes {
         if (mismatch === undefined) this.server = this.servers.find((one) => one.url === url)!;
         return mismatch;
       });
-    return withinRateLimit(read).catch((error: unknown) => {
-      const isUnknown = error instanceof HoldfastError && error.code === 'not_found';
-      throw isUnknown ? serverTooOld('holdfast jobs', '0.12.0') : error;
-    });
+    return withinRateLimit(read);
   }
 }

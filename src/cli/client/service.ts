@@ -143,12 +143,6 @@ const EXITS: Readonly<Record<string, number>> = {
   shards_changed: Exit.notAcquired,
 };
 
-/** For a server that lacks what a command needs. Servers are upgraded before their clients. */
-export function serverTooOld(what: string, version = '0.11.0'): CommandError {
-  const message = `the server is too old for ${what}: upgrade it to ${version} or later`;
-  return new CommandError(Exit.unavailable, message, { cause: { code: 'server_too_old' } });
-}
-
 export function exitCodeFor(code: string): number {
   return EXITS[code] ?? Exit.unavailable;
 }

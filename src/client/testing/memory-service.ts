@@ -24,7 +24,6 @@ export class MemoryService {
   readonly #clock: ServiceClock;
   readonly #locks = new Map<string, MemoryLock>();
   readonly #sessions = new Map<string, Expiry>();
-  readonly #sessionOwners = new Map<string, string | undefined>();
   /** The claims, waits and forced claims of each session, by its id. */
   readonly #claims = new Multimap<string, Claim>();
   readonly #waiters = new Multimap<string, Waiter>();
@@ -61,13 +60,7 @@ export class MemoryService {
     while (found.length < count && low < this.#sorted.length) {
       const lock = this.#sorted[low++];
       if (!lock.name.startsWith(prefix)) break;
-      if (
-        lock.holders.some(
-          ({ params }) =>
-            !owner || params.owner === owner || this.#sessionOwners.get(params.sessionId) === owner,
-        )
-      )
-        found.push(lock);
+      if (lock.holders.some(({ params }) => !owner || params.owner === owner)) found.push(lock);
     }
     return found;
   }
@@ -269,15 +262,13 @@ export class MemoryService {
 
   // ---- sessions and expiries
 
-  #handleSession({ op, token, ttlMs, params }: MemoryRequest): MemoryResponse {
+  #handleSession({ op, token, ttlMs }: MemoryRequest): MemoryResponse {
     const isNew = op === Op.sessionOpen && !this.#sessions.has(token) && !this.#ended.has(token);
-    if (isNew) {
+    if (isNew)
       this.#sessions.set(
         token,
         this.#expiry(ttlMs, () => this.#endSession(token)),
       );
-      this.#sessionOwners.set(token, params.owner);
-    }
     const expiry = this.#sessions.get(token);
     if (!expiry) return rejection('session_ended');
     if (op === Op.sessionEnd) {

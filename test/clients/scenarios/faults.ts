@@ -148,7 +148,7 @@ scenario("a timeout reports the proxy's status", async ({ driver, relay, name, o
 });
 
 for (const call of ['elect', 'watch'] as const) {
-  scenario(`${call} warns if it reaches no server, and keeps trying`, async (scene) => {
+  scenario(`${call} warns of each new reason why it reaches no server, and keeps trying`, async (scene) => {
     const { driver, relay, name, onTestFinished } = scene;
     relay.ownResponse = '';
     const client = await driver.client({ urls: [relay.url], timeoutMs: 300 });
@@ -156,8 +156,13 @@ for (const call of ['elect', 'watch'] as const) {
     const before = driver.stderr.length;
     const result = call === 'elect' ? client.elect(name) : (await client.watch(name))(() => true);
     await until(() => driver.stderr.includes(new URL(relay.url).host, before), EVENTUALLY);
+    relay.ownResponse = 'HTTP/1.1 418 Teapot\r\nContent-Length: 0\r\n\r\n';
+    const warnings = () =>
+      driver.stderr.match(new RegExp(`:${new URL(relay.url).port}\\S* responded with status 418`, 'g'));
+    await until(warnings, EVENTUALLY);
     relay.ownResponse = undefined;
     await result;
+    expect(warnings()).toHaveLength(1);
   });
 }
 
