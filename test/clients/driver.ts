@@ -5,6 +5,7 @@
  */
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { killAtExit } from '../../src/cli/dev/servers/children.ts';
@@ -12,6 +13,7 @@ import type { LockHandle } from '../../src/client/index.ts';
 import { TEST_SEED } from '../../harness/seed.ts';
 import { ROOT } from '../../harness/servers/holdfast.ts';
 import { buildJavaProgram, JAVA_DRIVER, QUICK_JAVA } from '../../harness/servers/programs/java.ts';
+import { labelOf } from '../../src/client/process-owner.ts';
 import {
   DRIVERS,
   ENV,
@@ -156,6 +158,11 @@ export class Driver {
     this.child.stdin.end();
     await this.ended;
     return this.child.exitCode;
+  }
+
+  get defaultOwner(): string {
+    const program = this.language === 'Java' ? 'Driver' : this.language === 'Go' ? 'go-driver' : 'driver';
+    return labelOf(program, hostname(), this.child.pid!);
   }
 
   signal(name: NodeJS.Signals): void {

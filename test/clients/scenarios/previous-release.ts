@@ -8,8 +8,15 @@ describe.skipIf(isMissing('RELEASE')).concurrent('a server of the previous relea
   const previous = useServer(async () => ({ program: (await provideRelease(LATEST_RELEASE)).path }));
 
   scenario('elects and adopts, and gets no default owner that an adopted lock would keep', async (scene) => {
-    const client = await open(scene, { urls: [previous().url] });
-    await client.adopt(await (await client.elect(scene.name)).detach());
-    expect(await client.get(scene.name)).toMatchObject({ holders: [{ owner: '' }] });
+    for (const transport of scene.driver.language === 'TypeScript'
+      ? [undefined, 'http' as const]
+      : [undefined]) {
+      const [client, name] = [
+        await open(scene, { urls: [previous().url], transport }),
+        `${scene.name}-${transport}`,
+      ];
+      await client.adopt(await (await client.elect(name)).detach());
+      expect(await client.get(name)).toMatchObject({ holders: [{ owner: '' }] });
+    }
   });
 });

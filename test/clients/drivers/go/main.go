@@ -2,6 +2,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -19,7 +20,8 @@ type command struct {
 	ID, Target                            int
 	Release                               *bool
 	GraceMs, MaxHoldMs                    *time.Duration
-	Op, Name, Owner, Prefix, Reason       string
+	Op, Name, Prefix, Reason              string
+	Owner                                 *string
 	ClusterID                             string
 	APIKey, TokenFile, CAFile             string
 	URLs, Names                           []string
@@ -113,7 +115,7 @@ func perform(ctx context.Context, c command) (any, error) {
 	case "close":
 		return nil, shutDown(client, c)
 	case "session":
-		opened, err := client.Session(ctx, holdfast.TTL(c.TTLMs*time.Millisecond), holdfast.Owner(c.Owner))
+		opened, err := client.Session(ctx, optionsOf(c)...)
 		objects.Store(c.ID, session{opened})
 		return []uint64{}, err
 	case "list":
@@ -168,7 +170,7 @@ func shutDown(client *holdfast.Client, c command) error {
 
 func list(ctx context.Context, client *holdfast.Client, c command) ([]fields, error) {
 	states := []fields{}
-	for state, err := range client.List(ctx, holdfast.Filter{Prefix: c.Prefix, Owner: c.Owner, PageSize: c.Limit}) {
+	for state, err := range client.List(ctx, holdfast.Filter{Prefix: c.Prefix, Owner: *cmp.Or(c.Owner, new(string)), PageSize: c.Limit}) {
 		described, err := describeState(state, err)
 		if err != nil {
 			return nil, err
@@ -210,7 +212,9 @@ func optionsOf(c command) []holdfast.AcquireOption {
 			options = append(options, option)
 		}
 	}
-	addIf(c.Owner != "", holdfast.Owner(c.Owner))
+	if c.Owner != nil {
+		options = append(options, holdfast.Owner(*c.Owner))
+	}
 	addIf(c.TTLMs > 0, holdfast.TTL(c.TTLMs*time.Millisecond))
 	addIf(c.WaitMs > 0, holdfast.Wait(c.WaitMs*time.Millisecond))
 	addIf(c.LockDelayMs > 0, holdfast.LockDelay(c.LockDelayMs*time.Millisecond))
