@@ -16,8 +16,8 @@ import { cached } from '../../src/cli/dev/programs/sources.ts';
 import { ROOT } from './holdfast.ts';
 import { serverRuntime } from './runtime.ts';
 
-/** 0.11.0, the only release that tests build. test/e2e/releases/stored has what earlier ones stored. */
-export const LATEST_RELEASE = 'd5c505cb';
+/** 0.12.0, the only release that tests build. test/e2e/releases/stored has what earlier ones stored. */
+export const LATEST_RELEASE = '386bde95';
 
 const ARCHIVE_BYTES_MAX = 256 * 1024 * 1024;
 

@@ -76,6 +76,10 @@ export class HttpClient {
     return this.call('POST', `${lockPath(name)}/verify`, { body });
   }
 
+  session(method: 'GET' | 'PUT' | 'DELETE', id: string): Promise<HttpResponse> {
+    return this.call(method, '/v1/sessions', { headers: { 'holdfast-session-id': id } });
+  }
+
   batch(ops: readonly object[], rest: object = {}): Promise<HttpResponse> {
     return this.call('POST', '/v1/batch', { body: { ops, ...rest } });
   }

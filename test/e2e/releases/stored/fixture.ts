@@ -29,6 +29,7 @@ import {
   writeWeighted,
   writeWideSession,
 } from './locks.ts';
+import { PARTS, type Records, writeRecords } from './records.ts';
 import { prepareTwoShards } from '../../../two-shards.ts';
 
 /** The time that a process needs to write checkpoints of the slots that it took over. */
@@ -56,7 +57,25 @@ const BEFORE_WIDE_SESSIONS = [...BEFORE_GROUP_CHECKPOINTS, '71d64cba', 'd6d2a892
 /** These fixtures also have permits and a downgrade. */
 export const hasGroupCheckpoints = (release: string): boolean => !BEFORE_GROUP_CHECKPOINTS.includes(release);
 export const hasWideSessions = (release: string): boolean => !BEFORE_WIDE_SESSIONS.includes(release);
-export const hasCommitLog = (release: string): boolean => existsSync(join(folderOf(release), 's0.log.gz'));
+
+/** The files of a shard, by the extension of their fixture. Releases up to 0.10.0 have no commit log. */
+const LOGS = Object.entries({ log: 'commits.log', dat: 'commits.dat' });
+const FILES = [['mdb', 'data.mdb'], ...LOGS];
+
+/** Returns the name of the release's commit log. A fixture that is still to be made has the current one. */
+export function commitLogOf(release: string): string | undefined {
+  const has = (extension: string): boolean => existsSync(join(folderOf(release), `s0.${extension}.gz`));
+  return has('mdb') ? LOGS.find(([extension]) => has(extension))?.[1] : 'commits.dat';
+}
+
+const recordsFileOf = (release: string, { etcd }: Place): string =>
+  join(folderOf(release), etcd === undefined ? 'embedded-records.json' : 'etcd-records.json');
+
+/** Returns what `writeRecords` returned for each part, or nothing for a release before 0.12.0. */
+export async function recordsOf(release: string, place: Place): Promise<Records[]> {
+  const file = recordsFileOf(release, place);
+  return existsSync(file) ? (JSON.parse(await readFile(file, 'utf8')) as Records[]) : [];
+}
 
 /** Whether the data began with a restore. backups.etcd.leases.test.ts has restores of etcd. */
 export const hasTokenFloor = (release: string, { etcd }: Place): boolean =>
@@ -97,16 +116,19 @@ async function make(release: string, place: Place): Promise<void> {
   await writeFirst(new HttpClient(first.url));
   await writeWeighted(new HttpClient(first.url));
   await writeWideSession(new HttpClient(first.url), WIDE_SESSIONS[0]);
+  const records = [await writeRecords(new HttpClient(first.url), PARTS[0])];
   await first.kill();
   const second = await start();
   const http = new HttpClient(second.url);
   await pause(CHECKPOINTS_MS);
   await writeLater(http);
   await fillJournal(http);
+  records.push(await writeRecords(http, PARTS[1]));
   await writeWideSession(http, WIDE_SESSIONS[1]);
   const locks = await listed(http);
   await second.kill();
   await mkdir(folderOf(release), { recursive: true });
+  await writeFile(recordsFileOf(release, place), `${JSON.stringify(records, null, 2)}\n`);
   if (hasTokenFloor(release, place)) {
     const tokens = (locks as Listed[]).flatMap(({ holders }) => holders.map((one) => one.fencingToken));
     await writeFile(floorFileOf(release), `${Math.min(...tokens) - 1}\n`);
@@ -129,9 +151,6 @@ export async function countGroupCheckpoints({ folder, etcd }: Place): Promise<nu
   });
   return Promise.all(counting);
 }
-
-/** The files of a shard, by the extension of their fixture. Releases up to 0.10.0 have no commit log. */
-const FILES = Object.entries({ mdb: 'data.mdb', log: 'commits.log' });
 
 async function saveFiles(release: string, folder: string): Promise<void> {
   for (const shard of SHARDS)

@@ -17,9 +17,9 @@ const KEYED = { 'idempotency-key': '"attempt-1"' };
 
 /** A UUID token is stored as 16 bytes. The other tokens are stored as strings. */
 const UUID = '0a1b2c3d-0000-4000-8000-0123456789ab';
-const token = (of: string): string => `token-of-${of}-0123456789-abcdefgh`;
+export const token = (of: string): string => `token-of-${of}-0123456789-abcdefgh`;
 
-async function expectStatus(response: Promise<{ status: number; body: unknown }>, status: number) {
+export async function expectStatus(response: Promise<{ status: number; body: unknown }>, status: number) {
   const { status: found, body } = await response;
   expect(found, JSON.stringify(body)).toBe(status);
   return body as any;
@@ -72,9 +72,9 @@ export async function expectWideSession(http: HttpClient, sessionId: string): Pr
   const names = [`${sessionId}/new`, ...locksOf(sessionId)];
   const held = () => Promise.all(names.map(async (name) => (await http.get(name)).body.held));
   await expectStatus(http.acquire(names[0], { sessionId }), 201);
-  await expectStatus(http.call('PUT', `/v1/sessions/${sessionId}`), 200);
+  await expectStatus(http.session('PUT', sessionId), 200);
   expect(await held()).toEqual(names.map(() => true));
-  await expectStatus(http.call('DELETE', `/v1/sessions/${sessionId}`), 204);
+  await expectStatus(http.session('DELETE', sessionId), 204);
   expect(await held()).toEqual(names.map(() => false));
 }
 
@@ -173,7 +173,7 @@ export async function expectClaims(http: HttpClient): Promise<void> {
     ['pool', 'worker-2'],
   ])
     await expectStatus(http.renew(PREFIX + name, token(holder)), 200);
-  await expectStatus(http.call('PUT', `/v1/sessions/${SESSION}`, { body: {} }), 200);
+  await expectStatus(http.session('PUT', SESSION), 200);
   await expectStatus(http.renew(`${PREFIX}in-session-1`, token('in-session-1')), 409);
 
   const late = { lockToken: token('released') };
@@ -191,7 +191,7 @@ export async function expectGoesOn(http: HttpClient): Promise<void> {
   await expectStatus(http.release(`${PREFIX}held`, UUID), 204);
   const next = await expectStatus(http.acquire(`${PREFIX}held`), 201);
   expect(next.fencingToken).toBeGreaterThan(before);
-  await expectStatus(http.call('DELETE', `/v1/sessions/${SESSION}`), 204);
+  await expectStatus(http.session('DELETE', SESSION), 204);
   for (const name of ['in-session-1', 'in-session-2'])
     expect((await http.get(PREFIX + name)).body).toMatchObject({ held: false });
 }

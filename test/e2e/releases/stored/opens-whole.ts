@@ -8,11 +8,12 @@ import { PROVISION_MS, shardOn, type EtcdCluster } from '../../../../harness/ser
 import { spawnHoldfast, type HoldfastServer } from '../../../../harness/servers/holdfast.ts';
 import { HttpClient } from '../../http.ts';
 import {
+  commitLogOf,
   countGroupCheckpoints,
-  hasCommitLog,
   hasGroupCheckpoints,
   hasTokenFloor,
   hasWideSessions,
+  recordsOf,
   restore,
 } from './fixture.ts';
 import {
@@ -24,6 +25,7 @@ import {
   listed,
   WIDE_SESSIONS,
 } from './locks.ts';
+import { expectRecords, expectUnknownAge, PARTS } from './records.ts';
 import { useFolder } from '../../../folder.ts';
 
 /** @param startStore starts an etcd; if omitted, the shards are embedded */
@@ -50,6 +52,12 @@ export function opensWhole(release: string, startStore?: () => Promise<EtcdClust
     expect(await dumpJournal({ ...where, json: true }, (line) => lines.push(line))).toBe(0);
     const kinds = lines.map((line) => (JSON.parse(line) as { kind: string }).kind);
     expect(new Set(kinds)).toEqual(new Set(['checkpoint', 'entry']));
+    if ((await recordsOf(release, { folder, ...(etcd && { etcd }) })).length === 0) return;
+    for (const stored of ['"effect":"raised"', '"record":"forced"', '"record":"expired"'])
+      expect(
+        lines.some((line) => line.includes(stored)),
+        stored,
+      ).toBe(true);
   });
 
   if (hasGroupCheckpoints(release))
@@ -58,14 +66,15 @@ export function opensWhole(release: string, startStore?: () => Promise<EtcdClust
       expect(counts).toEqual(counts.map(() => GROUPS));
     });
 
-  if (startStore === undefined && hasCommitLog(release))
+  const log = commitLogOf(release);
+  if (startStore === undefined && log !== undefined)
     it('crashed with commits that are only in its log', async () => {
       await restore(release, { folder: join(folder, 'crashed') });
       const has = async (file: string): Promise<boolean> => {
         const files = ['s0', 's1'].map((shard) => readFile(join(folder, 'crashed', 'data', shard, file)));
         return Buffer.concat(await Promise.all(files)).includes(`${WIDE_SESSIONS[1]}/39`);
       };
-      expect([await has('commits.log'), await has('data.mdb')]).toEqual([true, false]);
+      expect([await has(log), await has('data.mdb')]).toEqual([true, false]);
     });
 
   it('is served: claims, queues, sessions, delays and tokens that have ended', async () => {
@@ -81,6 +90,9 @@ export function opensWhole(release: string, startStore?: () => Promise<EtcdClust
     expect(await listed(http)).toEqual(before);
     await expectQueue(http, waiters);
     await expectClaims(http);
+    const records = await recordsOf(release, { folder, ...(etcd && { etcd }) });
+    for (const [i, stored] of records.entries()) await expectRecords(http, PARTS[i], stored);
+    if (records.length === 0) await expectUnknownAge(http);
     await expectGoesOn(http);
     if (hasWideSessions(release)) for (const id of WIDE_SESSIONS) await expectWideSession(http, id);
     expect(server.output).not.toMatch(/damaged/);
