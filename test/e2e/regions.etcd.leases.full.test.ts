@@ -243,7 +243,7 @@ describe.skipIf(etcdMissing)('three regions', () => {
     const sessionId = 'eu-west.0123456789abcdef';
     expect((await http.call('POST', '/v1/sessions', { body: { sessionId } })).status).toBe(201);
     expect((await http.acquire('@eu-west:of-session', { sessionId })).status).toBe(201);
-    expect((await http.call('PUT', `/v1/sessions/${sessionId}`)).status).toBe(200);
+    expect((await http.session('PUT', sessionId)).status).toBe(200);
     await server.kill();
     const again = await start('eu-west', '--request-timeout-ms', '1000');
     await until(

@@ -38,7 +38,6 @@ test('lists the version and every call', () => {
     '/v1/locks/{name}/verify',
     '/v1/batch',
     '/v1/sessions',
-    '/v1/sessions/{id}',
     '/v1/cluster',
     '/v1/ws',
     '/healthz',
@@ -76,7 +75,6 @@ test('describes waiting, forced release and sessions', () => {
   expect(named(lock.post)).toEqual(['Idempotency-Key']);
   expect(named(lock.put)).toEqual(['Holdfast-Lock-Token!']);
   expect(named(lock.delete)).toEqual(['Holdfast-Lock-Token', 'outcome', 'force', 'reason', 'fencingToken']);
-  expect(Object.keys(document.paths['/v1/sessions/{id}'])).toEqual(['parameters', 'put', 'delete', 'get']);
   const { properties } = document.components.schemas.AcquireBody;
   expect(properties?.waitMs).toMatchObject({ minimum: 0, maximum: LIMITS.waitMsMax, default: 0 });
   expect(properties?.limit).toMatchObject({ minimum: 1, maximum: LIMITS.holdersMax });

@@ -53,11 +53,21 @@ function overSocket(): Wire {
   };
 }
 
-function requestOf(calls: readonly Call[]): { method: string; path: string; body?: string } {
+function requestOf(calls: readonly Call[]): {
+  method: string;
+  path: string;
+  body?: string;
+  headers?: Record<string, string>;
+} {
   const post = (path: string, body: object) => ({ method: 'POST', path, body: JSON.stringify(body) });
   if (fitsBatch(calls[0])) return post('/v1/batch', { ops: calls.map(([one]) => one) });
   const { op, name, ...fields } = calls[0][0];
-  if (op in SESSION_METHODS) return { method: SESSION_METHODS[op], path: `/v1/sessions/${fields.sessionId}` };
+  if (op in SESSION_METHODS)
+    return {
+      method: SESSION_METHODS[op],
+      path: '/v1/sessions',
+      headers: { ...headers, 'holdfast-session-id': String(fields.sessionId) },
+    };
   return post(name === undefined ? '/v1/sessions' : `/v1/locks/${name}`, fields);
 }
 
@@ -65,7 +75,7 @@ function overHttp(): Wire {
   const client = new Client(nextUrl(), { connect: tls });
   const send = async (calls: readonly Call[]): Promise<void> => {
     const text = await client
-      .request({ ...requestOf(calls), headers })
+      .request({ headers, ...requestOf(calls) })
       .then(({ body }) => body.text())
       .catch(() => '{"code":"closed"}');
     const { code, results } = JSON.parse(text || '{}') as { code?: string; results?: { code?: string }[] };

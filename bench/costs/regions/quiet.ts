@@ -99,10 +99,10 @@ async function remote(service: RegionalService): Promise<Figure[]> {
 
 async function session(service: RegionalService): Promise<Figure[]> {
   const headers = { authorization: `Bearer ${service.apiKey}`, 'content-type': 'application/json' };
-  const call = async (method: string, path: string, body: object) => {
+  const call = async (method: string, path: string, body: object, more: object = {}) => {
     const response = await fetch(`${service.url(HOME)}/v1/${path}`, {
       method,
-      headers,
+      headers: { ...headers, ...more },
       body: JSON.stringify(body),
     });
     return { status: response.status, body: (await response.json()) as { expiresInMs?: number } };
@@ -111,9 +111,9 @@ async function session(service: RegionalService): Promise<Figure[]> {
   await call('POST', 'sessions', { sessionId, ttlMs: 60_000 });
   const names = ['two-places', '@eu-west:two-places'];
   for (const name of names) await call('POST', `locks/${encodeURIComponent(name)}`, { sessionId });
-  const kept = await call('PUT', `sessions/${sessionId}`, {});
+  const kept = await call('PUT', 'sessions', {}, { 'holdfast-session-id': sessionId });
   await service.network.cut('eu-west');
-  const cut = await call('PUT', `sessions/${sessionId}`, {});
+  const cut = await call('PUT', 'sessions', {}, { 'holdfast-session-id': sessionId });
   service.network.heal();
   const isRight = cut.status === 503 && cut.body.expiresInMs !== undefined;
   return [

@@ -20,7 +20,7 @@ export type Content = Component | 'text' | 'json';
 
 export interface Route {
   readonly method: (typeof METHODS)[number];
-  /** A fixed path, or one that begins with `/v1/locks/{name}`, `/v1/jobs/{name}` or `/v1/sessions/{id}`. */
+  /** A fixed path, or one that begins with `/v1/locks/{name}` or `/v1/jobs/{name}`. */
   readonly path: string;
   readonly summary: string;
   readonly description?: string;
@@ -82,12 +82,15 @@ const NAME = {
   schema: jsonSchema(lockName),
   description: 'The lock name, percent-encoded as one path segment. A space is %20, not +',
 };
-const SESSION_ID = { name: 'id', in: 'path', required: true, schema: jsonSchema(sessionId) };
 /** The parameter that each placeholder in a path stands for. */
-export const PATH_PARAMETERS = [NAME, SESSION_ID];
+export const PATH_PARAMETERS = [NAME];
 const TOKEN = { name: 'Holdfast-Lock-Token', in: 'header', schema: jsonSchema(lockToken) };
-const SESSION_HEADER = { ...SESSION_ID, name: 'Holdfast-Session-Id', in: 'header' };
-const ID_IN_PATH = 'Deprecated, because proxies log the secret id. Send it in the header Holdfast-Session-Id';
+const SESSION_HEADER = {
+  name: 'Holdfast-Session-Id',
+  in: 'header',
+  required: true,
+  schema: jsonSchema(sessionId),
+};
 const PREFIX = query('prefix', jsonSchema(text(0, LIMITS.nameBytesMax)));
 const FLAG = { type: 'string', enum: ['true', 'false'], default: 'false' };
 const CURSOR = 'The nextCursor of the previous page';
@@ -350,30 +353,6 @@ export const ROUTES = {
     path: '/v1/sessions',
     summary: 'Get the state of a session',
     parameters: [SESSION_HEADER],
-    responses: { 200: 'Session' },
-    errors: SESSION_ERRORS,
-  },
-  keepSessionAlive: {
-    method: 'PUT',
-    path: '/v1/sessions/{id}',
-    description: ID_IN_PATH,
-    summary: 'Keep a session and all its locks alive',
-    responses: { 200: 'Session' },
-    errors: SESSION_ERRORS,
-  },
-  endSession: {
-    method: 'DELETE',
-    path: '/v1/sessions/{id}',
-    description: ID_IN_PATH,
-    summary: 'End a session and release all its locks',
-    responses: { 204: undefined },
-    errors: SESSION_ERRORS,
-  },
-  getSession: {
-    method: 'GET',
-    path: '/v1/sessions/{id}',
-    description: ID_IN_PATH,
-    summary: 'Get the state of a session',
     responses: { 200: 'Session' },
     errors: SESSION_ERRORS,
   },

@@ -75,7 +75,8 @@ export async function send(
 async function overHttp(rig: Rig, request: ApiRequest, auth: Record<string, string>): Promise<Fields> {
   const { op, name = '', idempotencyKey, ...fields } = request;
   const { lockToken = '', sessionId, ...rest } = fields;
-  const [lock, session] = [`/v1/locks/${encodeURIComponent(name)}`, `/v1/sessions/${sessionId}`];
+  const lock = `/v1/locks/${encodeURIComponent(name)}`;
+  const session = { 'holdfast-session-id': sessionId };
   const token = { 'holdfast-lock-token': lockToken };
   const query = Object.entries(rest).map(
     ([field, value]) => `&${field}=${encodeURIComponent(value as string)}`,
@@ -96,9 +97,9 @@ async function overHttp(rig: Rig, request: ApiRequest, auth: Record<string, stri
       get: ['GET', lock],
       verify: ['POST', `${lock}/verify`, fields],
       'session.open': ['POST', '/v1/sessions', fields],
-      'session.keepalive': ['PUT', session],
-      'session.get': ['GET', session],
-      'session.end': ['DELETE', session],
+      'session.keepalive': ['PUT', '/v1/sessions', undefined, session],
+      'session.get': ['GET', '/v1/sessions', undefined, session],
+      'session.end': ['DELETE', '/v1/sessions', undefined, session],
     };
   const [method, path, body, headers] = routes[op];
   const reply = await call(rig, method, path, body, { ...auth, ...headers });

@@ -25,7 +25,7 @@ test('over HTTP, with the id that the client has sent', async () => {
   rig.worker.fate = rejecting('shard_unavailable');
   const failed = await call(rig, 'POST', '/v1/locks/a%22%2Fb', {}, { 'x-request-id': 'mine-7' });
   expect([failed.status, failed.body.requestId]).toEqual([503, 'mine-7']);
-  await call(rig, 'PUT', `/v1/sessions/${TOKEN}`, {}, { 'x-request-id': 'mine-8' });
+  await call(rig, 'PUT', '/v1/sessions', {}, { 'x-request-id': 'mine-8', 'holdfast-session-id': TOKEN });
   const ops = [{ op: 'get', name: 'c' }];
   const batch = await call(rig, 'POST', '/v1/batch', { ops }, { 'x-request-id': 'mine-9' });
   expect(batch.body.results).toMatchObject([{ status: 503, requestId: 'mine-9' }]);
@@ -33,7 +33,7 @@ test('over HTTP, with the id that the client has sent', async () => {
   const code = 'shard_unavailable';
   expect(rig.told).toEqual([
     { requestId: 'mine-7', code, op: 'POST /v1/locks/{name}', lock: 'a"/b', message },
-    { requestId: 'mine-8', code, op: 'PUT /v1/sessions/{id}', lock: undefined, message },
+    { requestId: 'mine-8', code, op: 'PUT /v1/sessions', lock: undefined, message },
     { requestId: 'mine-9', code, op: 'get', lock: 'c', message },
   ]);
 });

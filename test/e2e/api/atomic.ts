@@ -74,7 +74,7 @@ export const atomicBatches: Suite = (stage) => {
     const names = spread('session', 50);
     const taken = await http.batch(acquires(names, { sessionId }), { atomic: true });
     for (const result of taken.body.results) expect(result).toMatchObject({ status: 201, sessionId });
-    expect((await http.call('DELETE', `/v1/sessions/${sessionId}`)).status).toBe(204);
+    expect((await http.session('DELETE', sessionId)).status).toBe(204);
     expect(await heldOf(http, names)).toEqual([]);
   });
 

@@ -7,8 +7,8 @@ import { pause } from '../../../harness/servers/holdfast.ts';
 import type { Suite } from '../stores.ts';
 
 const open = (http: HttpClient, body: object = {}) => http.call('POST', '/v1/sessions', { body });
-const keepAlive = (http: HttpClient, id: string) => http.call('PUT', `/v1/sessions/${id}`);
-const end = (http: HttpClient, id: string) => http.call('DELETE', `/v1/sessions/${id}`);
+const keepAlive = (http: HttpClient, id: string) => http.session('PUT', id);
+const end = (http: HttpClient, id: string) => http.session('DELETE', id);
 
 export const sessions: Suite = (stage) => {
   const names = (tag: string, count: number) =>
@@ -41,7 +41,7 @@ export const sessions: Suite = (stage) => {
     const renewed = await http.renew(all[0], taken[0].body.lockToken);
     expect([renewed.status, renewed.body.code]).toEqual([409, 'session_bound']);
     expect((await http.release(all[1], taken[1].body.lockToken)).status).toBe(204);
-    expect((await http.call('GET', `/v1/sessions/${sessionId}`)).status).toBe(200);
+    expect((await http.session('GET', sessionId)).status).toBe(200);
     expect((await end(http, sessionId)).status).toBe(204);
     const states = await Promise.all(all.map((name) => http.get(name)));
     expect(states.filter(({ body }) => body.held)).toEqual([]);

@@ -26,6 +26,6 @@ describe.skipIf(etcdMissing || releaseMissing)('a gateway and the previous relea
     await stage.join({});
     await old.stop();
     await until(async () => expect((await http.renew('plain', lockToken)).status).toBe(200));
-    expect((await http.call('DELETE', `/v1/sessions/${sessionId}`)).status).toBe(204);
+    expect((await http.session('DELETE', sessionId)).status).toBe(204);
   });
 });

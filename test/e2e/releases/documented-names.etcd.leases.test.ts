@@ -7,8 +7,10 @@ import { holdfastOf, LATEST_RELEASE, provideRelease } from '../../../harness/ser
 import { useFolder } from '../../folder.ts';
 import { releaseMissing } from '../../servers/missing/release.ts';
 
-/** Names that this version has removed on purpose. Each needs an upgrade step in the changelog. */
-const REMOVED: readonly string[] = [];
+/** The beginnings of names that this version has removed on purpose. Each needs an upgrade step in the changelog. */
+const REMOVED: readonly string[] = ['parameters', 'get', 'put', 'delete'].map(
+  (part) => `${part} /v1/sessions/{id}`,
+);
 
 interface Version {
   readonly program: string;
@@ -75,6 +77,10 @@ describe.skipIf(releaseMissing)('the latest release and this version', () => {
   ])('share the %s of the release', async (_, list) => {
     const [released, current] = await Promise.all(versions.map(async (version) => list(version)));
     expect(released.length).toBeGreaterThan(20);
-    expect(released.filter((name) => !current.includes(name) && !REMOVED.includes(name))).toEqual([]);
+    expect(
+      released.filter(
+        (name) => !current.includes(name) && !REMOVED.some((removed) => name.startsWith(removed)),
+      ),
+    ).toEqual([]);
   });
 });

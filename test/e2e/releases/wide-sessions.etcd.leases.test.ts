@@ -48,7 +48,7 @@ describe.skipIf(etcdMissing || releaseMissing)('a wide session beside the previo
     const http = new HttpClient(url);
     await new Promise((resolve) => setTimeout(resolve, 10 * SLACK_MS));
     const sentAt = performance.now();
-    const { status, body } = await http.call('PUT', `/v1/sessions/${sessionId}`);
+    const { status, body } = await http.session('PUT', sessionId);
     expect(status).toBe(200);
     for (const name of names) {
       const [holder] = (await http.get(name)).body.holders;
@@ -106,7 +106,7 @@ describe.skipIf(etcdMissing || releaseMissing)('a wide session beside the previo
     await acquireMore(first);
     await expectRenewsAll(first);
     const http = new HttpClient(first.url);
-    expect((await http.call('DELETE', `/v1/sessions/${sessionId}`)).status).toBe(204);
+    expect((await http.session('DELETE', sessionId)).status).toBe(204);
     for (const name of names) expect((await http.get(name)).body.held, name).toBe(false);
   });
 });

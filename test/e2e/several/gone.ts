@@ -215,7 +215,7 @@ export const goneProcesses = (several: Several): void => {
     test('a session with locks in all of them keeps every lock, and its end releases all', async () => {
       const responses: HttpResponse[] = [];
       await until(async () => {
-        const response = await other.call('PUT', `/v1/sessions/${sessionId}`);
+        const response = await other.session('PUT', sessionId);
         responses.push(response);
         expect(response.status).toBe(200);
       }, SOON);
@@ -225,7 +225,7 @@ export const goneProcesses = (several: Several): void => {
       }
       for (const { name, fencingToken } of ofSession)
         expect((await other.get(name)).body.holders).toMatchObject([{ fencingToken }]);
-      expect((await other.call('DELETE', `/v1/sessions/${sessionId}`)).status).toBe(204);
+      expect((await other.session('DELETE', sessionId)).status).toBe(204);
       await until(async () => {
         const page = await http.call('GET', '/v1/locks?prefix=session%2F&limit=1000');
         expect(page.body.locks).toEqual([]);

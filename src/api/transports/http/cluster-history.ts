@@ -93,8 +93,6 @@ export class ClusterHistory {
       stepMs,
       boundsMs: DURATION_BOUNDS_MS,
       steps: steps.filter(({ from, to }) => to > from).map((step) => bodyOf(step, at)),
-      // The console of 0.11.0 reads this.
-      withoutHistory: [],
     };
   }
 }

@@ -30,7 +30,7 @@ import { serveAudit, serveHistory } from './handlers/history.ts';
 import { jobsSeenBy, readJobRequest } from './handlers/jobs.ts';
 import { submitListing } from './handlers/listing.ts';
 import { submitTop, type TopContext } from './handlers/top.ts';
-import { type BoundRoute, type Endpoint, JOBS, LOCKS, Router, SESSIONS } from './router.ts';
+import { type BoundRoute, type Endpoint, JOBS, LOCKS, Router } from './router.ts';
 import { SharedResponses } from './shared-responses.ts';
 import { ALIVE } from './starting.ts';
 import { isLiteral, percentDecode, readQuery, routeOf } from './request-target.ts';
@@ -128,9 +128,6 @@ export class Http {
         this.submitWithSessionId(exchange, request, Kind.sessionRenew),
       endSessionByHeader: (exchange, request) => this.submitWithSessionId(exchange, request, Kind.sessionEnd),
       getSessionByHeader: (exchange, request) => this.submitWithSessionId(exchange, request, Kind.sessionGet),
-      keepSessionAlive: (exchange) => this.submitWithSessionPath(exchange, Kind.sessionRenew),
-      endSession: (exchange) => this.submitWithSessionPath(exchange, Kind.sessionEnd),
-      getSession: (exchange) => this.submitWithSessionPath(exchange, Kind.sessionGet),
 
       getShards: this.shared((exchange) => this.shards(exchange)),
       planShards: (exchange) => this.changeShards(exchange, 'plan'),
@@ -204,9 +201,7 @@ export class Http {
     if (method === 'POST') return !POSTS_WITH_UPKEEP.includes(path);
     if (method !== 'PUT' && method !== 'DELETE') return true;
     if (query !== '' && !/^outcome=\w+$/.test(query)) return true;
-    return (
-      endpoint !== this.router.lock && endpoint !== this.router.session && path !== ROUTES.openSession.path
-    );
+    return endpoint !== this.router.lock && path !== ROUTES.openSession.path;
   }
 
   private isWithinRate(exchange: Exchange): boolean {
@@ -322,13 +317,6 @@ export class Http {
     this.submitSessionOp(exchange, request);
   }
 
-  private submitWithSessionPath(exchange: Exchange, kind: number): void {
-    const id = percentDecode(exchange.path.slice(SESSIONS.length), false);
-    const request = new OneRequest(kind);
-    request.session = { id: id?.toString() ?? '', pointer: 'path/id' };
-    this.submitSessionOp(exchange, request);
-  }
-
   private submitSessionOp(exchange: Exchange, request: OneRequest): void {
     readQuery(exchange.query, [], exchange.problems);
     if (exchange.problems.length > 0) exchange.malformed();
@@ -413,6 +401,8 @@ function copyOf(request: HttpRequest): RequestHeaders {
 }
 
 function unknownPathDetail(path: string): string {
+  if (path.startsWith(`${ROUTES.openSession.path}/`))
+    return "A session's id is a secret: send it to /v1/sessions in the header Holdfast-Session-Id.";
   return path.startsWith(LOCKS) || path.startsWith(JOBS) ? NAME_WITH_SLASH : UNKNOWN_PATH;
 }
 

@@ -1,12 +1,11 @@
 /**
- * Finds the handlers for a path. The tables are built once at startup. A request to a lock or a session
+ * Finds the handlers for a path. The tables are built once at startup. A request to a lock or a job
  * costs a few prefix checks, and any other request one more Map lookup.
  */
 import { METHODS, type Route } from '../../../protocol/openapi/routes.ts';
 
 export const LOCKS = '/v1/locks/';
 export const JOBS = '/v1/jobs/';
-export const SESSIONS = '/v1/sessions/';
 
 export interface BoundRoute<Handler> extends Pick<Route, 'method' | 'path' | 'isOpen'> {
   readonly handler: Handler;
@@ -29,15 +28,12 @@ export class Endpoint<Handler> {
 export class Router<Handler> {
   /** The endpoint of `/v1/locks/{name}`. */
   readonly lock = new Endpoint<Handler>();
-  /** The endpoint of `/v1/sessions/{id}`. */
-  readonly session = new Endpoint<Handler>();
   /** Every method and path, such as `PUT /v1/locks/{name}`. */
   readonly routes: string[] = [];
 
   private readonly fixed = new Map<string, Endpoint<Handler>>();
   /** Endpoints by the part of the path that follows the placeholder, such as `/verify`. */
   private readonly belowLock = new Map([['', this.lock]]);
-  private readonly belowSession = new Map([['', this.session]]);
   private readonly belowJob = new Map<string, Endpoint<Handler>>();
 
   /** @throws Error if a route is declared twice, or has a path that `find` could never match */
@@ -62,17 +58,14 @@ export class Router<Handler> {
       const slash = path.indexOf('/', JOBS.length);
       return this.belowJob.get(slash < 0 ? '' : path.slice(slash));
     }
-    if (!path.startsWith(SESSIONS)) return this.fixed.get(path);
-    const slash = path.indexOf('/', SESSIONS.length);
-    return slash < 0 ? this.session : this.belowSession.get(path.slice(slash));
+    return this.fixed.get(path);
   }
 
   private tableFor(path: string): [table: Map<string, Endpoint<Handler>>, key: string] {
     const [, template, rest = ''] = /^([^{]*\{\w+\})(\/[^{]*)?$/.exec(path) ?? [];
     if (template === `${LOCKS}{name}`) return [this.belowLock, rest];
-    if (template === `${SESSIONS}{id}`) return [this.belowSession, rest];
     if (template === `${JOBS}{name}`) return [this.belowJob, rest];
-    if (!path.includes('{') && ![LOCKS, SESSIONS, JOBS].some((start) => path.startsWith(start)))
+    if (!path.includes('{') && ![LOCKS, JOBS].some((start) => path.startsWith(start)))
       return [this.fixed, path];
     throw new Error(`the router cannot match the path ${path}`);
   }

@@ -1,7 +1,7 @@
 /** HEAD must respond like GET but without the body, which clients would read as the next response. */
 import { Agent, type IncomingHttpHeaders, request } from 'node:http';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
-import { call, expectQuiet, TOKEN } from '../../rig/calls.ts';
+import { call, expectQuiet } from '../../rig/calls.ts';
 import { raw, type Rig, startRig } from '../../rig/rig.ts';
 import { rejecting } from '../../rig/fate.ts';
 
@@ -59,7 +59,7 @@ test.each([
   ['/v1/locks/a/b', 404],
   ['/v1/batch', 405],
   ['/v1/locks/a/verify', 405],
-  [`/v1/sessions/${TOKEN}`, 410],
+  ['/v1/sessions', 400],
 ])('HEAD %s: %i', async (path, status) => {
   const get = await ask('GET', path);
   const head = await ask('HEAD', path);

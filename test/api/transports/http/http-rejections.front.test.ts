@@ -133,7 +133,7 @@ test.each([
   ['DELETE', '/healthz', 'GET, HEAD'],
   ['POST', '/metrics', 'GET, HEAD'],
   ['PATCH', '/v1/sessions', 'GET, HEAD, POST, PUT, DELETE'],
-  ['POST', `/v1/sessions/${TOKEN}`, 'GET, HEAD, PUT, DELETE'],
+  ['PATCH', '/v1/sessions', 'GET, HEAD, POST, PUT, DELETE'],
 ])('%s %s is an unsupported method', async (method, path, allow) => {
   const reply = await call(method, path);
   expectProblem(reply, 'method_not_allowed');

@@ -9,12 +9,12 @@ test.each([
   ['/v1/locks', 'GET /v1/locks'],
   ['/v1/locks/extra', 'GET /v1/locks/{name}'],
   ['/v1/locks/a/extra', 'GET /v1/locks/{name}/extra'],
-  ['/v1/sessions/s/extra', 'GET /v1/sessions/{id}/extra'],
+  ['/v1/jobs/s/extra', 'GET /v1/jobs/{name}/extra'],
   ['/v1/locks/a/', undefined],
   ['/v1/locks/a/b/extra', undefined],
   ['/extra', undefined],
 ])('%s is routed to %s', (path, handler) => {
-  const paths = ['/v1/locks', '/v1/locks/{name}', '/v1/locks/{name}/extra', '/v1/sessions/{id}/extra'];
+  const paths = ['/v1/locks', '/v1/locks/{name}', '/v1/locks/{name}/extra', '/v1/jobs/{name}/extra'];
   const router = new Router(paths.map((one) => route('GET', one)));
   expect(router.find(path)?.handlers.get('GET')).toBe(handler);
 });

@@ -10,6 +10,9 @@ const ID = '99112233-4455-4677-8899-aabbccddeeff';
 const UNKNOWN = '00000000-4455-4677-8899-aabbccddeeff';
 const rig = await startSharedRig();
 
+const onSession = (method: string, id: unknown, body?: object, query = '') =>
+  call(rig, method, `/v1/sessions${query}`, body, { 'holdfast-session-id': String(id) });
+
 afterEach(async () => {
   await closeAndExpectQuiet(rig);
   // The id of a session that has just ended cannot be used again.
@@ -18,27 +21,16 @@ afterEach(async () => {
 
 describe('a session over HTTP', () => {
   test('from open to end', async () => {
-    const opened = await call(rig, 'POST', '/v1/sessions', { ttlMs: 20_000, sessionId: ID });
+    const opened = await call(rig, 'POST', '/v1/sessions', { ttlMs: 20_000, sessionId: ID, owner: 'me' });
     expect(opened).toMatchObject({ status: 201, body: { sessionId: ID, ttlMs: 20_000 } });
-    const path = `/v1/sessions/${ID}`;
-    expect((await call(rig, 'GET', path)).status).toBe(200);
-    expect(await call(rig, 'PUT', path, {})).toMatchObject({ status: 200, body: { sessionId: ID } });
+    expect(await onSession('GET', ID)).toMatchObject({ status: 200, body: { sessionId: ID, owner: 'me' } });
+    expect(await onSession('PUT', ID, {})).toMatchObject({ status: 200, body: { sessionId: ID } });
     const claim = await call(rig, 'POST', '/v1/locks/of-a-session', { sessionId: ID });
     expect(claim.status).toBe(201);
-    const ended = await call(rig, 'DELETE', path);
+    const ended = await onSession('DELETE', ID);
     expect([ended.status, ended.text]).toEqual([204, '']);
-    expectProblem(await call(rig, 'PUT', path), 'session_ended');
+    expectProblem(await onSession('PUT', ID), 'session_ended');
     expectProblem(await call(rig, 'POST', '/v1/locks/another', { sessionId: UNKNOWN }), 'session_ended');
-  });
-
-  test('with the id in a header', async () => {
-    const header = { 'holdfast-session-id': ID };
-    const send = (method: string) => call(rig, method, '/v1/sessions', undefined, header);
-    await call(rig, 'POST', '/v1/sessions', { sessionId: ID, owner: 'me' });
-    expect(await send('GET')).toMatchObject({ status: 200, body: { sessionId: ID, owner: 'me' } });
-    expect(await send('PUT')).toMatchObject({ status: 200, body: { sessionId: ID } });
-    expect((await send('DELETE')).status).toBe(204);
-    expectProblem(await send('PUT'), 'session_ended');
   });
 
   test.each([1, 40])('a keep-alive lists the lock that was forced out of %i', async (locks) => {
@@ -55,24 +47,33 @@ describe('a session over HTTP', () => {
   test('an id is generated when none is given', async () => {
     const { body } = await call(rig, 'POST', '/v1/sessions');
     expect(body.sessionId).toMatch(/^[0-9a-f-]{36}$/);
-    expect((await call(rig, 'GET', `/v1/sessions/${String(body.sessionId)}`)).status).toBe(200);
+    expect((await onSession('GET', body.sessionId)).status).toBe(200);
   });
 
   test.each([
     ['POST', '/v1/sessions', { name: 'a' }, '/name'],
     ['PUT', '/v1/sessions', {}, 'header/Holdfast-Session-Id'],
-    ['PUT', '/v1/sessions/short', {}, 'path/id'],
-    ['PUT', '/v1/sessions/%zz', {}, 'path/id'],
-    ['GET', '/v1/sessions/', undefined, 'path/id'],
-    ['PUT', `/v1/sessions/${ID}`, { ttlMs: 5_000 }, '/ttlMs'],
-    ['DELETE', `/v1/sessions/${ID}?force=true`, undefined, 'query/force'],
   ])('%s %s %j points to the invalid field', async (method, path, body, pointer) => {
     expect(expectProblem(await call(rig, method, path, body), 'bad_request')).toEqual([pointer]);
   });
 
-  test('paths below a session are unknown', async () => {
-    expectProblem(await call(rig, 'GET', `/v1/sessions/${ID}/locks`), 'not_found');
+  test.each([
+    ['PUT', 'short', {}, '', 'header/Holdfast-Session-Id'],
+    ['PUT', ID, { ttlMs: 5_000 }, '', '/ttlMs'],
+    ['DELETE', ID, undefined, '?force=true', 'query/force'],
+  ])('%s of %s with %j%s points to the invalid field', async (method, id, body, query, pointer) => {
+    expect(expectProblem(await onSession(method, id, body, query), 'bad_request')).toEqual([pointer]);
   });
+
+  test.each(['GET', 'PUT', 'DELETE'])(
+    '%s with the id in the path names the header, but not the id',
+    async (method) => {
+      const response = await call(rig, method, `/v1/sessions/${ID}`);
+      expectProblem(response, 'not_found');
+      expect(response.text).toContain('Holdfast-Session-Id');
+      expect(response.text).not.toContain(ID);
+    },
+  );
 });
 
 test('a session over JSON', async () => {
@@ -143,7 +144,7 @@ describe('a batch', () => {
     const results = (await call(rig, 'POST', '/v1/batch', { ops })).body.results as { sessionId: string }[];
     expect(results).toMatchObject([201, 410, 200, 204, 410, 201].map((status) => ({ status })));
     expect(results[2]).toMatchObject({ ttlMs: 600_000 });
-    expect(await call(rig, 'DELETE', `/v1/sessions/${results[5].sessionId}`)).toMatchObject({ status: 204 });
+    expect(await onSession('DELETE', results[5].sessionId)).toMatchObject({ status: 204 });
   });
 
   test('later items with the same name wait for an acquire in a session', async () => {
@@ -167,7 +168,7 @@ describe('a batch', () => {
         { status: 200, held: false },
       ],
     });
-    await call(rig, 'DELETE', `/v1/sessions/${ID}`);
+    await onSession('DELETE', ID);
   });
 
   test('the token that the server returns for a later item is the one that holds the lock', async () => {
@@ -182,6 +183,6 @@ describe('a batch', () => {
     const { lockToken } = (body.results as { lockToken: string }[])[2];
     const verdict = await call(rig, 'POST', '/v1/locks/made/verify', { lockToken });
     expect(verdict.body).toMatchObject({ current: true });
-    await call(rig, 'DELETE', `/v1/sessions/${ID}`);
+    await onSession('DELETE', ID);
   });
 });
