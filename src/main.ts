@@ -53,7 +53,7 @@ import { WorkerCounters } from './platform/metrics/counters.ts';
 import { JobMetrics } from './platform/metrics/jobs.ts';
 import { Metrics, type MetricsSources } from './platform/metrics/registry.ts';
 import { resourceUses } from './platform/metrics/space.ts';
-import { listeningUrl, newProcessIdentity, openPeersWarning } from './cluster/peers/own-identity.ts';
+import { listeningUrl, newProcessIdentity } from './cluster/peers/own-identity.ts';
 import { derivedKeyOf } from './cluster/peers/handshake.ts';
 import { checkAdvertised } from './cluster/peers/probe.ts';
 import { webSocketTransport } from './cluster/peers/transport.ts';
@@ -157,8 +157,6 @@ export async function serve(settings: Settings, log: Log, failed: (error: Error)
     const { cluster, plan, upgrade } = await openShards(settings, shardsFile, outages, log, lock);
     if (notice !== undefined) log.info({}, notice);
     const list = new ShardList(plan, settings.region);
-    const peersWarning = upgrade.isFinal ? undefined : openPeersWarning(settings, list.isShared);
-    if (peersWarning !== undefined) log.warn({}, peersWarning);
     lock.setShards(plan.shards);
     const services = await startServices({ ...prepared, port, cluster, list, upgrade }, failed);
     const parts = { ...services, front: createFront(services) };
@@ -316,7 +314,7 @@ function createCore(context: Context): FrontCore {
       get key() {
         return secrets.clusterKey;
       },
-      derived: { key: derivedKeyOf(cluster.secret), upgrade },
+      derivedKey: derivedKeyOf(cluster.secret),
     }),
     follower: pool,
     workers: pool instanceof WorkerPool ? pool : undefined,

@@ -276,7 +276,7 @@ export function force(decision: Decision, found: number, op: Op, out: Outcome): 
   if (rows.length === 0) return;
   const contendedLock = slot.contendedLockOf(row);
   decision.nextNumber();
-  const isRecorded = slot.upgrade?.isFinal === true && rows.some((one) => slot.claims.stub(one) !== 0);
+  const isRecorded = rows.some((one) => slot.claims.stub(one) !== 0);
   effects.cleared(slot, rows[0], onlyOne, op, isRecorded);
   if (isRecorded) recordAllForced(slot, rows, decision.now);
   for (const holder of rows) applyClaimEnd(decision, holder, EndReason.forced);

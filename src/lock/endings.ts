@@ -57,8 +57,7 @@ export function closeWithClaims(decision: Decision, stub: number, reason: EndRea
   const { slot, effects, now } = decision;
   let ended = 0;
   decision.nextNumber();
-  const isRecorded =
-    reason === EndReason.expired && slot.upgrade?.isFinal === true && hasSessionClaims(slot, stub);
+  const isRecorded = reason === EndReason.expired && hasSessionClaims(slot, stub);
   effects.closed(slot, stub, reason, isRecorded);
   if (isRecorded) recordExpiry(slot, stub);
   closeStub(slot, stub, reason, now, (row) => {

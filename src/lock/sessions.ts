@@ -35,13 +35,12 @@ export function decideSession(decision: Decision, found: number, op: Op, out: Ou
   slots.serve(slot.servedFrom);
   if (op.kind === Kind.sessionActivate)
     return joinSlot(decision, row, op.joinedSlot, slots.isWide ? SessionSlot.pending : SessionSlot.active);
-  const knowsWide = op.has(op.kind === Kind.sessionJoin ? KindFlag.widens : KindFlag.knowsWide);
-  if (op.kind === Kind.sessionJoin && !knowsWide) {
+  if (op.kind === Kind.sessionJoin && !op.has(KindFlag.widens)) {
     out.slotState = slots.get(op.joinedSlot) ?? SessionSlot.pending;
     return joinSlot(decision, row, op.joinedSlot, SessionSlot.pending);
   }
   if (op.kind === Kind.sessionJoin) widen(decision, row, op);
-  const isWide = knowsWide && slots.isWide;
+  const { isWide } = slots;
   out.sessionSlots = slots;
   if (isWide) out.sinceIntactMs = Math.max(0, decision.now - slots.intactAt!);
   if (op.kind === Kind.sessionEnd) closeWithClaims(decision, row, EndReason.released);

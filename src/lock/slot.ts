@@ -43,8 +43,8 @@ const CONTENDED_HEAP_BYTES = 512;
 const { COUNTER, CHANGED_IN, SERVED_FROM, FLAGS, SHARD, ANNOUNCEMENT } = SummaryField;
 const { EXTRAS, CLEAN, AWAITS_FLOOR } = SummaryFlag;
 
-/** Returns a number above all that the slot has ever used, or undefined if the counter may not jump yet. */
-export type TokenFloor = () => number | undefined;
+/** Returns a number above all that the slot has ever used. */
+export type TokenFloor = () => number;
 
 /** The largest size that `isFull` can see in a slot with these rows, however many ended tokens it remembers. */
 export function sizeBytesBound(rows: number, textBytes: number): number {
@@ -110,8 +110,6 @@ export class Slot extends ClaimTable {
   upgrade: { readonly isFinal: boolean } | undefined = undefined;
   /** Claims and waiters up to this number may be older than their rows say. */
   untimedUpTo = 0;
-  /** The slot was loaded with times of rows, which proves that the upgrade is final. */
-  hasStoredTimes = false;
   /** Most slots have none. */
   losses: SessionLosses | undefined = undefined;
   private floor: TokenFloor | undefined;
@@ -180,7 +178,6 @@ export class Slot extends ClaimTable {
   raiseToFloor(effects: { raised(slot: Slot, to: number): void }): void {
     if ((this.summary.getInt32(this.summaryAt + FLAGS, true) & AWAITS_FLOOR) === 0) return;
     const floor = this.floor!();
-    if (floor === undefined) return;
     this.setSummaryFlag(AWAITS_FLOOR, false);
     if (floor <= this.counter + 1) return;
     this.counter++;

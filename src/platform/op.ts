@@ -171,10 +171,7 @@ export const KindFlag = {
    */
   newStub: flagOf(64, Kind.acquire),
 
-  /**
-   * The client sent the claim's acquire exactly once, so no copy of it can arrive later. Versions that don't know
-   * the flag ignore it in a forward.
-   */
+  /** The client sent the claim's acquire exactly once, so no copy of it can arrive later. */
   sentOnce: flagOf(64, Kind.release),
   /** The outcome of the claim's firing. */
   succeeded: flagOf(8, Kind.release),
@@ -185,7 +182,6 @@ export const KindFlag = {
   /** The response may be slightly stale. If another process forwarded the get, that process will cache it. */
   cached: flagOf(64, Kind.get),
 
-  // ---- versions that don't know one of these three cancel the wait
   /** The client's connection has closed, and it may have sent the wait again on another one. */
   disconnected: flagOf(8, Kind.cancel),
   /** The client will return through another process, so its waiter is only detached. */
@@ -193,8 +189,7 @@ export const KindFlag = {
   /** The client has stopped responding, so its waiter is passed over until the wait is sent again. */
   silent: flagOf(64, Kind.cancel),
 
-  // ---- versions that don't know these treat every session as narrow (docs/internals/sessions.md)
-  /** The sender knows wide sessions. Such a session lists its slots as bits, and is extended only `afterStubs`. */
+  /** Only 0.12.0 reads it, and treats a session as narrow without it (docs/internals/sessions.md). */
   knowsWide: flagOf(64, Kind.sessionRenew, Kind.sessionGet, Kind.sessionEnd),
   /** All stubs of the wide session are renewed. */
   afterStubs: flagOf(16, Kind.sessionRenew),
@@ -416,7 +411,7 @@ export class Op {
 
   /** Whether the previous release could not read the op or its effect (upgrade-gate.ts). */
   get needsFinalUpgrade(): boolean {
-    return this.hasFiring || this.kind === Kind.jobGet || this.kind === Kind.adopt;
+    return false;
   }
 
   /** Whether the op has none of the optional fields. */

@@ -21,9 +21,7 @@ import { ShardPositions } from './shard/shard-positions.ts';
 import type { SiblingMessage } from './shard/sibling-messages.ts';
 import { UpgradeGate } from '../platform/upgrade-gate.ts';
 
-const UNCLEAN_STOP =
-  "the shard's last commits stay in commits.dat, where the next start finds them. " +
-  'Version 0.11.0 rejects the folder until this version has stopped cleanly';
+const UNCLEAN_STOP = "the shard's last commits stay in commits.dat, where the next start finds them";
 const LOG_FAILED =
   "the shard's commit log is lost or cannot be written, so its commits are saved in data.mdb";
 

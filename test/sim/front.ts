@@ -59,7 +59,7 @@ export class Front implements ConnectionHost {
     this.core = new FrontCore({
       ...settings,
       transport: {
-        identity: { cluster, process: identity.id, key: CLUSTER_KEY },
+        identity: { derivedKey: new Uint8Array(32), cluster, process: identity.id, key: CLUSTER_KEY },
         open: this.audit.watch(settings.open),
         random: () => random.next(),
         randomBytes: (bytes) => bytes.set(bytes.map(() => random.below(256))),

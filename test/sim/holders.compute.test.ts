@@ -1,7 +1,6 @@
 /** Seeded runs of real workers in which nobody helps: no operator, and no record of the store outside it. */
 import { expect, it } from 'vitest';
 import { Random } from '../../harness/random.ts';
-import { UpgradeGate } from '../../src/platform/upgrade-gate.ts';
 import { claim, journal, loseNext, release, SLOT } from '../worker/attached-clients-rig.ts';
 import { type RigWorker, WorkerRig } from '../worker/rig.ts';
 import type { ParsedResponse, WorkerOp } from '../worker/words.ts';
@@ -85,17 +84,14 @@ it.each([
   expect(rig.heard.filter((said) => said.kind === 'log' && said.level === 'error')).toHaveLength(errors);
 });
 
-it('the counter jumps once, and only when the upgrade is final', async () => {
+it('the counter jumps once', async () => {
   const rig = await WorkerRig.begin();
-  rig.upgrade = new UpgradeGate();
   startNext(rig);
-  expect(await nextToken(rig, 'a')).toBe(1);
-  rig.upgrade.open();
   expect(String(await nextToken(rig, 'b'))).toHaveLength(16);
   await rig.run(1_000);
   await nextToken(rig, 'c');
   expect(journal(rig).flatMap((entry) => readJournalEntry(entry).map(({ kind }) => kind))).toEqual(
-    'granted raised cleared granted cleared granted'.split(' '),
+    'raised granted cleared granted'.split(' '),
   );
   rig.check();
 });

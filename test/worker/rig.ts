@@ -60,16 +60,23 @@ type ProcessSettings = Pick<
 };
 
 let lastId = 0;
-let newGate = (): UpgradeGate => UpgradeGate.opened();
+let stoppedAtMs: number | undefined;
+const STOPPED_WALL_MS = 1_760_000_000_000;
+/** The first fencing token of every slot, with `stopWallClocks`. */
+export const FIRST_TOKEN = STOPPED_WALL_MS * 1_000 + 1;
 
 /**
- * For the rest of the test, counters begin at 1 and never jump to the clock. A jump would hide a counter that was
- * lost on its way to the next owner.
+ * For the rest of the test, the workers' wall clocks stand at one time, so only a slot's first owner raises its counter.
+ * A later jump would hide a counter that was lost on its way to the next owner.
  */
-export function withoutTokenFloor(): void {
-  const before = newGate;
-  newGate = () => new UpgradeGate();
-  onTestFinished(() => void (newGate = before));
+export function stopWallClocks(atMs = STOPPED_WALL_MS): void {
+  stoppedAtMs = atMs;
+  onTestFinished(() => void (stoppedAtMs = undefined));
+}
+
+export function withRigWallClock(clock: Clock): Clock {
+  const wallMs = stoppedAtMs;
+  return wallMs === undefined ? clock : { ...clock, wallMs: () => wallMs };
 }
 
 export class WorkerRig {
@@ -85,7 +92,7 @@ export class WorkerRig {
   private readonly random: Random;
 
   /** For a shut gate, replace it before the workers start. */
-  upgrade = newGate();
+  upgrade = UpgradeGate.opened();
 
   private constructor(seed: number, shards: number) {
     this.random = new Random(seed);
@@ -267,7 +274,7 @@ export class RigWorker {
       stores: connections,
       ...(rig.positionsOf && { positions: rig.positionsOf(connection, clock.for(this.domain)) }),
       slots: SLOTS,
-      clock: clock.for(this.domain),
+      clock: withRigWallClock(clock.for(this.domain)),
       keeper: {
         keep: (_, lease) => void this.leases.add(lease),
         drop: (_, lease) => void this.leases.delete(lease),

@@ -3,9 +3,8 @@
 groups:
   - name: holdfast-recording
     rules:
-      # Older versions do not export holdfast_slots. They always have 4,096 slots.
       - record: job:holdfast_slots:max
-        expr: max by (job) (holdfast_slots) or sum by (job) (holdfast_slots_owned) * 0 + 4096
+        expr: max by (job) (holdfast_slots)
       - record: job:holdfast_ops:rate5m
         expr: sum by (job) (rate(holdfast_ops_total[5m]))
       # Counts only faults of the service. A held lock, an invalid request or an exceeded quota is not a fault, and

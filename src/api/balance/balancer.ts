@@ -5,7 +5,7 @@
 import { hasFreeDescriptor } from '../../platform/resources/descriptors.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { type CallingFront, callOwner } from '../relay/owner-call.ts';
-import { LoadExchange, type LoadReport } from './load-exchange.ts';
+import { type LoadResult, LoadExchange, type LoadReport } from './load-exchange.ts';
 import { movesBelow, Pace, REQUESTS, SOCKETS } from './pace.ts';
 import type { Log } from '../../platform/log.ts';
 import type { ProcessIdentity } from '../../worker/channel/messages.ts';
@@ -70,7 +70,12 @@ export class Balancer {
         living: () =>
           [...core.routing.map.living()].filter(({ shard }) => !core.routing.map.isShardDown[shard]),
         call: (owner, call) =>
-          callOwner(core, owner, call, (cause) => new Error(`${owner.address}: ${cause}`)),
+          callOwner(
+            core,
+            owner,
+            call,
+            (cause) => new Error(`${owner.address}: ${cause}`),
+          ) as Promise<LoadResult>,
       },
       core.settings.clock,
     );

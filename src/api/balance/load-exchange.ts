@@ -20,9 +20,8 @@ interface LoadCall {
   readonly report: LoadReport;
 }
 
-interface LoadResult {
-  /** Absent if the owner's version collects no reports. */
-  readonly others?: readonly LoadReport[];
+export interface LoadResult {
+  readonly others: readonly LoadReport[];
 }
 
 interface Owners {
@@ -35,8 +34,6 @@ export class LoadExchange {
   private readonly clock: Clock;
   /** By process id. Empty unless this process collects the reports. */
   private readonly collected = new Map<string, { readonly report: LoadReport; readonly at: number }>();
-  /** The ids of living owners that are too old to collect reports. */
-  private readonly tooOld = new Set<string>();
 
   constructor(owners: Owners, clock: Clock) {
     this.owners = owners;
@@ -45,15 +42,10 @@ export class LoadExchange {
 
   /** Returns the reports of the others. Rejects if the collecting owner can't be reached. */
   async exchange(report: LoadReport): Promise<readonly LoadReport[]> {
-    for (const owner of this.collectors(report.region)) {
-      const { others } =
-        owner.process === report.process
-          ? this.collect(report)
-          : await this.owners.call(owner, { kind: 'load', report });
-      if (others !== undefined) return others;
-      this.tooOld.add(owner.process);
-    }
-    return [];
+    const owner = this.collectorOf(report.region);
+    if (owner === undefined) return [];
+    if (owner.process === report.process) return this.collect(report).others;
+    return (await this.owners.call(owner, { kind: 'load', report })).others;
   }
 
   /** The collecting owner's end of `exchange`, in JSON. Returns undefined for any other call. */
@@ -78,11 +70,10 @@ export class LoadExchange {
     return { others };
   }
 
-  /** Returns the owners by address, those of the region first. */
-  private collectors(region: string | undefined): TermInfo[] {
-    const living = new Map(Array.from(this.owners.living(), ({ info }) => [info.process, info]));
-    for (const process of this.tooOld) if (!living.delete(process)) this.tooOld.delete(process);
+  /** Returns the owner with the first address, in the region if it has one. */
+  private collectorOf(region: string | undefined): TermInfo | undefined {
+    const living = Array.from(this.owners.living(), ({ info }) => info);
     const distance = (owner: TermInfo): number => Number(owner.region !== region);
-    return [...living.values()].sort((a, b) => distance(a) - distance(b) || (a.address < b.address ? -1 : 1));
+    return living.sort((a, b) => distance(a) - distance(b) || (a.address < b.address ? -1 : 1))[0];
   }
 }

@@ -38,7 +38,6 @@ export function createCoordinators(
   const { locator, map } = routing;
   const slots = {
     map,
-    upgrade: routing.upgrade,
     slotOfKey: locator.slotOfKey.bind(locator),
     placeAround: locator.placeAround.bind(locator),
     submitAt: routing.submitAt.bind(routing),

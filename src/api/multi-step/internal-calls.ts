@@ -47,8 +47,6 @@ export interface Slots {
   submitAt(op: Op, slot: number): void;
   /** The lowest and the highest slot of this slot's place. */
   placeAround(slot: number): { readonly first: number; readonly last: number };
-  /** Without it, the upgrade is not final. */
-  readonly upgrade?: { readonly isFinal: boolean };
   /** The terms that own the slots, as far as this process knows. */
   readonly map: Pick<OwnerMap, 'slotsWithOwnerOf'> & {
     at(slot: number): { readonly id: string } | undefined;

@@ -20,7 +20,6 @@ import { failureTimes } from '../../platform/failure-times.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { mergeProcesses, readProcesses, type RunningProcess } from '../../storage/slots/processes/running.ts';
 import type { ClusterRecord } from '../../storage/slots/records.ts';
-import { stageOf } from '../../storage/slots/upgrade.ts';
 import type { ShardStore } from '../../storage/store.ts';
 
 interface Probed extends Target {
@@ -57,7 +56,7 @@ async function checkLinks(
   const credentials = {
     cluster: cluster.id,
     key: settings.clusterKey,
-    derived: { key: derivedKeyOf(cluster.secret), upgrade: { isFinal: stageOf(cluster) === 'final' } },
+    derivedKey: derivedKeyOf(cluster.secret),
   };
   let processes = await probeAll(stores, credentials);
   if (processes.some(({ failure }) => failure !== undefined && !isAboutKey(failure))) {

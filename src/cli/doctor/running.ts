@@ -21,7 +21,7 @@ const readiness = z.object({
 
 /** Only the running server can read its embedded shards. upgrade.ts checks all other cases. */
 const NOT_FINAL = new Check('cluster.upgrade').warn(
-  'the upgrade is not final, so new calls get mixed_versions: a process runs with --allow-rollback, or an older release',
+  'the upgrade is not final: a process runs with --allow-rollback, or an older release',
   'to finish it, run this version everywhere, without --allow-rollback',
 );
 

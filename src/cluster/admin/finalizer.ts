@@ -125,7 +125,8 @@ export class Finalizer {
       end,
       revision,
       (events) => {
-        if (events.some(({ value }) => value && decodeClusterRecord(value).final)) this.opened();
+        if (events.some(({ value }) => value && stageOf(decodeClusterRecord(value)) === 'final'))
+          this.opened();
       },
       () => this.watches.delete(store),
     );

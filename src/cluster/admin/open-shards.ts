@@ -15,7 +15,7 @@ import { addPlaces } from './add-places.ts';
 import { checkNoneMissedRestore } from './missed-restore.ts';
 import { checkNoneMissing } from './missing-shards.ts';
 import { predecessorsIn, readPlan } from './plan-copies.ts';
-import { checkReleases } from './upgrade-survey.ts';
+import { startUpgrade } from './start-upgrade.ts';
 import { engineOf, isSharedShard } from '../../storage/engines.ts';
 import { checkClusterId, checkExpectedCluster, recordCluster } from '../../storage/expected-cluster.ts';
 import type { DataFolderLock } from '../../storage/local-shards.ts';
@@ -32,7 +32,7 @@ import { openPlaces } from '../../storage/slots/place-bootstrap.ts';
 import { isServedIn } from '../../storage/slots/places.ts';
 import { probeKey, TERM_PREFIX, type ClusterRecord, USAGE_PREFIX } from '../../storage/slots/records.ts';
 import { firstShards, type ShardsPlan, weightIn, weightsOf } from '../../storage/slots/shards-plan.ts';
-import { UpgradeGate } from '../../platform/upgrade-gate.ts';
+import type { UpgradeGate } from '../../platform/upgrade-gate.ts';
 
 const RETRY_MS = 1_000;
 const NOT_RECORDED =
@@ -63,11 +63,9 @@ export async function openShards(
     for (;;) {
       try {
         const { cluster, plan } = await joinCluster(stores, shardsFile, settings, log);
-        const upgrade = new UpgradeGate();
         // The folder's lock proves that no other process uses embedded shards.
         const isAlone = !plan.shards.some(isSharedShard);
-        if ((await checkReleases(stores, systemClock)) || (isAlone && !settings.allowRollback))
-          upgrade.open();
+        const upgrade = await startUpgrade(stores, systemClock, isAlone && !settings.allowRollback);
         lock.acquireFor(plan.shards);
         for (const shard of plan.shards)
           if (!stores.some(({ name }) => name === shard.name)) await openUnlisted(shard, settings.data, lock);

@@ -42,6 +42,7 @@ import {
   replaceMark,
   type RestoreMark,
 } from '../../storage/slots/restore-mark.ts';
+import { advanceShard } from '../../storage/slots/upgrade.ts';
 import { PackedWriter, ShardChanged } from './packed-writer.ts';
 import { locateSlots, type SlotLocation, locateLostSlots, locateRestoredSlots } from './slot-locations.ts';
 import { loadSlots } from '../../worker/ownership/takeover/stored-slots.ts';
@@ -127,6 +128,8 @@ export async function raiseShard(
   writer: PackedWriter,
 ): Promise<number> {
   const { isLost = false } = options;
+  // The copy may be that of a release that can't read the new checkpoints.
+  await advanceShard(store, 'open');
   const slots = slotsOf(decodeClusterRecord((await store.get(CLUSTER_KEY))!.value));
   if (!isLost) await undoForgottenMoves(store, others, new Set(slots));
   const locate = isLost ? locateLostSlots : locateRestoredSlots;

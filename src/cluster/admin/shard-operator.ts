@@ -24,7 +24,7 @@ import {
   ClusterMismatch,
   ClusterUnreachable,
   openCluster,
-  raiseFormat,
+  checkAllJoined,
   readAll,
 } from '../../storage/slots/bootstrap.ts';
 import { openPlaces } from '../../storage/slots/place-bootstrap.ts';
@@ -550,7 +550,7 @@ export class ShardOperator {
           : rejected('none of these shards has the data of this cluster');
       await this.open(stores, file);
       await passOnRestoreMark(stores);
-      await raiseFormat(stores);
+      await checkAllJoined(stores);
     } catch (error) {
       if (error instanceof ClusterMismatch) throw rejected(error.message);
       if (!(error instanceof ClusterUnreachable)) throw error;

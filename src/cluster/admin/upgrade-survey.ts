@@ -10,13 +10,15 @@ import {
   readProcesses,
   type RunningProcess,
 } from '../../storage/slots/processes/running.ts';
-import { releaseOf, stageOf } from '../../storage/slots/upgrade.ts';
+import { hasReached, releaseOf, type Stage } from '../../storage/slots/upgrade.ts';
 import { ShardError, type ShardStore } from '../../storage/store.ts';
 
 /** etcd ends a lease up to a second late, and an election adds up to 2 s. */
 const LEASE_SLACK_MS = 3_000;
 const LEASE_POLL_MS = 250;
 const NAMED_MAX = 3;
+
+type StartStage = Extract<Stage, 'outdated' | 'open' | 'final'>;
 
 export const WAY_OUT =
   `A rolling upgrade works only from ${PREVIOUS_RELEASE}. Upgrade through each release in turn, ` +
@@ -39,21 +41,35 @@ export function obstacleAmong(processes: readonly RunningProcess[], isClosed: bo
 
 /**
  * Checks that a starting process may run beside the others. Shards that don't respond are skipped.
- * @returns whether the upgrade is final
+ * @returns the latest of these three stages that any shard has reached
  * @throws ClusterMismatch
  */
-export async function checkReleases(stores: readonly ShardStore[], clock: Clock): Promise<boolean> {
+export async function checkReleases(stores: readonly ShardStore[], clock: Clock): Promise<StartStage> {
   const { found } = await readAll(stores);
-  const stages = found.map(({ record }) => record && stageOf(record));
-  const isFinal = stages.includes('final');
-  const open = found.filter(({ store }, i) => stages[i] === 'open' && store.engine.isShared);
+  const isReached = (stage: Stage): boolean =>
+    found.some(({ record }) => record && hasReached(record, stage));
+  const stage = (['final', 'open'] as const).find(isReached) ?? 'outdated';
   // The previous release can bootstrap a place that was added after the upgrade.
+  const open = found.filter(
+    ({ store, record }) => store.engine.isShared && record && !hasReached(record, 'closed'),
+  );
+  // Until its own upgrade is final, the previous release uses the peer key and the formats of the one before.
   const isTooOld = (process: RunningProcess): boolean =>
-    isFinal ? releaseOf(process) !== 'current' : releaseOf(process) === 'outdated';
+    stage === 'open' ? releaseOf(process) === 'outdated' : releaseOf(process) !== 'current';
   const alive = mergeProcesses(await Promise.all(open.map(({ store }) => findAlive(store, isTooOld, clock))));
-  if (alive.length === 0) return isFinal;
-  const advice = isFinal ? 'The upgrade is final, so stop every process of an older release' : WAY_OUT;
-  throw new ClusterMismatch(`this version can't run beside ${describeProcesses(alive)}. ${advice}`);
+  if (alive.length === 0) return stage;
+  throw new ClusterMismatch(
+    `this version can't run beside ${describeProcesses(alive)}. ${adviceFor(alive, stage)}`,
+  );
+}
+
+function adviceFor(tooOld: readonly RunningProcess[], stage: StartStage): string {
+  if (stage === 'final') return 'The upgrade is final, so stop every process of an older release';
+  if (tooOld.some((process) => releaseOf(process) === 'outdated')) return WAY_OUT;
+  return (
+    `The upgrade to ${PREVIOUS_RELEASE} is not final, and a rolling upgrade needs that. Restart its processes ` +
+    'without --allow-rollback (HOLDFAST_ALLOW_ROLLBACK) until it is, or stop all processes and then start this version'
+  );
 }
 
 /** A process that has died leaves its keys behind. One is alive only if it writes them, or they outlast its lease. */

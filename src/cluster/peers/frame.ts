@@ -5,7 +5,7 @@
  *   to the owner                                                         little-endian
  *     frame   := seenRejections:u32 sentAt:f64 (report | follows | wanted? group*)    without groups it is a ping
  *     report  := ff:7 fe size:u32 json                 the sender's health (cluster/peers/health-report.ts)
- *     follows := ff:7 fd 0:u32                         the sender obeys backlog reports
+ *     follows := ff:7 fd 0:u32                         sent only by 0.12.0, and skipped
  *     wanted  := ff:8 size:u32 slot:u16*               the slots that the sender waits for, ascending
  *     group   := term:8 size:u32 forward*              the 16 hex digits of the term; bytes of its forwards
  *     forward                                          as in forward.ts
@@ -28,7 +28,6 @@
  * - `wanted`: replaces the sender's previous list on this socket, which starts out empty. It is encoded
  *   like a group whose term has all bits set. Terms are 64 random bits, and never have this value.
  * - Reports are sent when they have changed. The sender sends one only after it has received one.
- * - `follows` is the sender's reply to the first backlog. Only 0.11.0 reads it, and sheds forwards without it.
  * - A slot is a u16 below the cluster's number of slots.
  */
 import { CODES } from '../../platform/errors.ts';
@@ -144,20 +143,12 @@ export class FrameWriter {
 
 /** Returns a ping that carries a report. */
 export function reportFrame(seenRejections: number, sentAt: number, report: Report): Uint8Array {
-  return markedPing(seenRejections, sentAt, REPORT, Buffer.from(encodeReport(report)));
-}
-
-/** Returns a ping that carries `follows`. */
-export function followsFrame(seenRejections: number, sentAt: number): Uint8Array {
-  return markedPing(seenRejections, sentAt, BACKLOG, Buffer.alloc(0));
-}
-
-function markedPing(seenRejections: number, sentAt: number, mark: number, body: Buffer): Uint8Array {
+  const body = Buffer.from(encodeReport(report));
   const head = Buffer.alloc(FRAME_HEAD_BYTES + GROUP_HEAD_BYTES);
   head.writeUInt32LE(seenRejections, 0);
   head.writeDoubleLE(sentAt, 4);
   head.writeUInt32BE(WANTED_HALF, FRAME_HEAD_BYTES);
-  head.writeUInt32BE(mark, FRAME_HEAD_BYTES + 4);
+  head.writeUInt32BE(REPORT, FRAME_HEAD_BYTES + 4);
   head.writeUInt32LE(body.length, FRAME_HEAD_BYTES + 8);
   return Buffer.concat([head, body]);
 }

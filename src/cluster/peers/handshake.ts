@@ -19,7 +19,7 @@
  *   certificate := length:u8 SHA-256 of the acceptor's certificate, if the link uses TLS
  *
  * Without a cluster key, both sides must have loopback addresses, and use a key that is derived from the
- * shards' secret. The previous release uses an empty key instead, so that is valid until the upgrade is final.
+ * shards' secret.
  * The opener authenticates first, because anyone can connect to the acceptor's port.
  *
  * With TLS, each side includes the acceptor's certificate, as it sees it, in its proof. A man in the
@@ -31,7 +31,6 @@
  */
 import { Buffer } from 'node:buffer';
 import { createHmac, hkdfSync, timingSafeEqual } from 'node:crypto';
-import type { UpgradeGate } from '../../platform/upgrade-gate.ts';
 
 /**
  * Incremented whenever the format or the meaning of frames changes. Only processes with the same
@@ -46,8 +45,8 @@ export interface PeerIdentity {
   readonly process: string;
   /** The key that all processes of a cluster share. Without it, only loopback addresses are trusted. */
   readonly key: Uint8Array | undefined;
-  /** Takes the place of a missing `key` once the upgrade is final. */
-  readonly derived?: { readonly key: Uint8Array; readonly upgrade: Pick<UpgradeGate, 'isFinal'> };
+  /** Takes the place of a missing `key`. */
+  readonly derivedKey: Uint8Array;
 }
 
 /** The secret also keys the HMACs of tokens, whose input clients choose. So HKDF keeps this key apart from them. */
@@ -55,12 +54,8 @@ export function derivedKeyOf(secret: string): Uint8Array {
   return new Uint8Array(hkdfSync('sha256', Buffer.from(secret, 'hex'), 'holdfast', 'peer key', MAC_BYTES));
 }
 
-/** The keys that this process accepts. It opens links with the first. */
-function keysOf({ key, derived }: PeerIdentity): Uint8Array[] {
-  if (key !== undefined) return [key];
-  if (derived === undefined) return [new Uint8Array(0)];
-  // The opener may have seen the upgrade become final a moment earlier.
-  return derived.upgrade.isFinal ? [derived.key] : [new Uint8Array(0), derived.key];
+function keyOf({ key, derivedKey }: PeerIdentity): Uint8Array {
+  return key ?? derivedKey;
 }
 
 /** Fills `bytes` with cryptographically secure random values. */
@@ -137,7 +132,7 @@ export class Opener {
   /** @param acceptor id of the process to connect to */
   constructor(identity: PeerIdentity, acceptor: string, random: RandomBytes) {
     this.identity = identity;
-    [this.key] = keysOf(identity);
+    this.key = keyOf(identity);
     this.acceptor = acceptor;
     random(this.nonce);
   }
@@ -197,8 +192,8 @@ export class Acceptor {
     const { parties } = this;
     if (parties === undefined) return this.onHello(bytes);
     if (bytes[0] !== PROOF || bytes.length !== 1 + MAC_BYTES) return UNEXPECTED;
-    const key = keysOf(this.identity).find((one) => sameMac(bytes, one, 'opener', parties));
-    if (key === undefined) return wrongProof(parties);
+    const key = keyOf(this.identity);
+    if (!sameMac(bytes, key, 'opener', parties)) return wrongProof(parties);
     const clock = Buffer.alloc(8);
     clock.writeDoubleLE(now);
     const send = Buffer.concat([Uint8Array.of(WELCOME), macOf(key, 'acceptor', parties), clock]);

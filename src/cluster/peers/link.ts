@@ -45,7 +45,6 @@ import { LinkBacklog } from './backlog.ts';
 import {
   BACKLOG,
   countResponses,
-  followsFrame,
   FRAME_SEAL_BYTES,
   FrameWriter,
   NO_FORWARD,
@@ -340,7 +339,7 @@ export class PeerLink {
         this.pings.responded(now);
         this.backlog.distanceMs = this.pings.fastestMs ?? 0;
       } else if (id === BACKLOG) {
-        if (!this.handleBacklog(at, end, now)) return 'a malformed backlog';
+        if (!this.handleBacklog(at, end)) return 'a malformed backlog';
       } else if (id === REPORT) {
         this.report = readReport(source, at, end);
         if (this.report === undefined) return 'a malformed report';
@@ -357,16 +356,9 @@ export class PeerLink {
     return '';
   }
 
-  private handleBacklog(at: number, end: number, now: number): boolean {
-    const isFirst = this.backlog.report === undefined;
+  private handleBacklog(at: number, end: number): boolean {
     this.backlog.report = readBacklog(this.source, at, end);
-    if (this.backlog.report === undefined) return false;
-    if (isFirst) {
-      this.flush();
-      this.pings.sent(now);
-      this.wire!.send(followsFrame(this.seenRejections, now + this.clockOffset));
-    }
-    return true;
+    return this.backlog.report !== undefined;
   }
 
   /** Handles an interim response or a claim's event. The id of an event is the connection that it is for. */

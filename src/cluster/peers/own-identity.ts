@@ -32,20 +32,6 @@ export function listeningUrl({ host, tls }: Settings, port: number): string {
   return `${tls ? 'https' : 'http'}://${hostAndPort(host, port)}`;
 }
 
-/**
- * Returns a warning for the time until the upgrade is final, if clients need API keys but peers need no key.
- * Forwarded requests are not authorised again, so a client that poses as a peer would bypass the API keys.
- *
- * @param hasSharedShards false if no other process can join the cluster
- */
-export function openPeersWarning(
-  { keys, clusterKey }: Settings,
-  hasSharedShards: boolean,
-): string | undefined {
-  if (keys === undefined || clusterKey !== undefined || !hasSharedShards) return undefined;
-  return 'keys without cluster-key: until the upgrade is final, anyone who connects from a loopback address can pose as another process';
-}
-
 /** Peers can't connect to a wildcard address, so the loopback address replaces it. */
 function reachableHost(host: string): string {
   if (!isWildcard(host)) return host;

@@ -110,7 +110,7 @@ class ChunkWriter {
  * @param handOverAt set when the slot is handed over: monotonic ms from which the time
  *   left of each claim counts. A claim whose grant or renewal is not committed yet has
  *   its full time left
- * @param moment without it, or before the upgrade is final, the rows lose their ages
+ * @param moment without it, the rows lose their ages
  * @param copy copies each chunk out of the memory in which the next one is written
  */
 export function encodeCheckpoint(
@@ -122,8 +122,7 @@ export function encodeCheckpoint(
 ): Uint8Array[] {
   if (handOverAt !== undefined) slot.dropOldTimes();
   const chunks = new ChunkWriter(slot, chunkBytes, copy);
-  if (moment !== undefined && slot.count > 0 && (slot.hasStoredTimes || slot.upgrade?.isFinal))
-    putTimes(chunks, slot, moment);
+  if (moment !== undefined && slot.count > 0) putTimes(chunks, slot, moment);
   let claims = 0;
   const extras = slot.hasExtras ? slot.extras : undefined;
   for (const row of extras?.sessionSlots.keys() ?? []) putStub(chunks, slot, row, handOverAt);

@@ -16,7 +16,6 @@ const AGE_MS_MAX = 365 * 24 * 3_600_000;
 /** @param timeMs the row's stored time on the wall clock; 0 = none, so its age counts from `now` */
 export function restoreAge(slot: Slot, row: number, timeMs: number, now: number, wallMs: number): void {
   const ageMs = timeMs === 0 ? 0 : Math.max(0, wallMs - timeMs);
-  if (timeMs !== 0) slot.hasStoredTimes = true;
   if (timeMs === 0 || ageMs > AGE_MS_MAX) slot.markUntimed(slot.fencingToken(row));
   slot.setGrantedAt(row, now - Math.min(ageMs, AGE_MS_MAX));
 }

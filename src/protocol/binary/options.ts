@@ -5,9 +5,8 @@
  *   extension := count:u8 value:u32*
  *
  * The fixed part is released and cannot grow. The extension holds all options that are declared after
- * those four, up to the last one that is not 0, and the top bit of `mode` is set when it is present. An op
- * that uses no later option therefore has the bytes that every version reads. A version that doesn't know
- * an option rejects the op instead of ignoring the option, so the op must not be forwarded to that version.
+ * those four, up to the last one that is not 0, and the top bit of `mode` is set when it is present. A version
+ * rejects an option that it doesn't know, so a new one needs the upgrade gate.
  */
 import type { Op } from '../../platform/op.ts';
 import { ACQUIRE_OPTIONS } from '../acquire-options.ts';

@@ -8,9 +8,8 @@
  *   session := idLength:u8 id principalLength:u8 principal           the id is empty for a holder without one
  *   cover := from:u16 bits:u8*                         to the end of the page
  *
- * The top bit of `keyLength` is set if the entry has `permits`, and the next bit if it has `held`, which 0.11.0
- * can't read. The top bit of `next` is set if each entry has one `session`
- * per holder, which only a query `withSessions` asks for.
+ * The top bit of `keyLength` is set if the entry has `permits`, and the next bit if it has `held`. The top bit
+ * of `next` is set if each entry has one `session` per holder, which only a query `withSessions` asks for.
  *
  * Entries are ordered by slot, then by the bytes of the key. `next` is the slot where
  * the next page begins, or the number of slots at the end of the list. If the last entry

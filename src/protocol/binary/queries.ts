@@ -10,8 +10,6 @@
  *   activity  log2(historyMs):u8, or 0                                                     activity.ts
  *   relay     0:u16                             metadata: the call                         activity.ts
  *   top       order:u8 isHistory:u8 limit:u16   key: the prefix                            top.ts
- *
- * A version that doesn't know a query takes it for a listing with a limit of 0, and returns an empty page.
  */
 import { Buffer } from 'node:buffer';
 import { Kind, Op } from '../../platform/op.ts';

@@ -33,6 +33,7 @@ import { placeMembers } from './membership.ts';
 import { slotsOf } from './places.ts';
 import { shardOf } from './rendezvous.ts';
 import { decodePlan, hasShard } from './shards-plan.ts';
+import { atStage, type Stage } from './upgrade.ts';
 import { recordBootstrap } from './longest-ttl.ts';
 import { within } from '../../platform/clock.ts';
 
@@ -63,8 +64,8 @@ export interface Part {
   readonly slots: number;
   /** The shards over which the slots are spread at bootstrap. */
   readonly birth: ClusterRecord['birth'];
-  /** Whether the upgrade is final in the records of a new part. */
-  readonly isFinal: boolean;
+  /** The stage of the upgrade in the records of a new part. */
+  readonly stage: Stage;
   /** The fields that the cluster records of this place share with those of other places. */
   readonly shared?: Pick<ClusterRecord, 'format' | 'place' | 'places'> & Partial<ClusterRecord>;
   /** The part is known to have been bootstrapped. If all its shards are empty, they have lost their data. */
@@ -92,11 +93,15 @@ interface Found {
  */
 export async function openCluster(
   stores: readonly ShardStore[],
-  { slots, shards, allowsRollback = false }: ClusterFile,
+  file: ClusterFile,
   randomHex: (bytes: number) => string,
 ): Promise<ClusterRecord> {
-  const birth = shards.map(({ name, weight }) => ({ name, weight }));
-  return openPart(stores, { slots, birth, isFinal: !allowsRollback }, randomHex);
+  const birth = file.shards.map(({ name, weight }) => ({ name, weight }));
+  return openPart(stores, { slots: file.slots, birth, stage: firstStage(file) }, randomHex);
+}
+
+export function firstStage({ allowsRollback }: ClusterFile): Stage {
+  return allowsRollback === true ? 'open' : 'final';
 }
 
 /** Like `openCluster`, for one part, such as the shards of one place. */
@@ -255,7 +260,7 @@ function checkSame(a: ClusterRecord, b: ClusterRecord): void {
 /** Writes the first cluster record, or reads it if another process was first. */
 async function createCluster(
   stores: readonly ShardStore[],
-  { slots, birth, shared, isFinal }: Part,
+  { slots, birth, shared, stage }: Part,
   randomHex: (bytes: number) => string,
 ): Promise<ClusterRecord> {
   const first = [...stores].sort((a, b) => (a.name < b.name ? -1 : 1))[0];
@@ -270,9 +275,8 @@ async function createCluster(
     birth,
     born: false,
     ...shared,
-    ...(isFinal && { format: CLUSTER_FORMAT, final: true }),
   };
-  return asUnreachable(first, create(first, record));
+  return asUnreachable(first, create(first, atStage(record, stage)));
 }
 
 async function create(store: ShardStore, record: ClusterRecord): Promise<ClusterRecord> {
@@ -391,14 +395,11 @@ async function createSomeSlotRecords(
   }
 }
 
-/** Prevents versions that can't move slots from starting on these shards. @throws ShardError */
-export async function raiseFormat(stores: readonly ShardStore[]): Promise<void> {
-  for (const store of stores) {
-    // Opening the cluster passes over a new shard that does not respond.
+/** Opening the cluster passes over a new shard that does not respond. @throws ShardError */
+export async function checkAllJoined(stores: readonly ShardStore[]): Promise<void> {
+  for (const store of stores)
     if ((await store.get(CLUSTER_KEY)) === undefined)
       throw new ShardError('rejected', `shard ${store.name} has not joined the cluster yet: try again`);
-    await changeRecord(store, (record) => (record.format > 1 ? record : { ...record, format: 2 }));
-  }
 }
 
 async function markBootstrapped(store: ShardStore): Promise<void> {

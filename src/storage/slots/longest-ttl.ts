@@ -13,7 +13,6 @@
 import { Buffer } from 'node:buffer';
 import { LIMITS, ttlPadMs } from '../../platform/limits.ts';
 import type { ShardStore } from '../store.ts';
-import { journalKey } from './records.ts';
 
 const TTL_RECORD_KEY = 'holdfast/longest-ttl';
 /**
@@ -190,12 +189,4 @@ function settleSome(needed: number, all: readonly Promise<unknown>[]): Promise<v
         (error: unknown) => spare-- === 0 && reject(error as Error),
       );
   });
-}
-
-/**
- * An empty entry at seq 0 of a new term's journal. Without it, 0.11.0 takes the term for one that recorded no TTLs,
- * and waits a day in the next recovery.
- */
-export function putTtlMarker(term: string): { put: string; value: Uint8Array } {
-  return { put: journalKey(term, 0), value: Uint8Array.of(1) };
 }

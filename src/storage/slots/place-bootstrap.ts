@@ -21,11 +21,13 @@ import {
   type ClusterFile,
   ClusterMismatch,
   ClusterUnreachable,
+  firstStage,
   openPart,
   readAll,
 } from './bootstrap.ts';
 import { preparePlace } from './place-floor.ts';
 import type { ClusterRecord, PlaceRecord } from './records.ts';
+import { stageOf } from './upgrade.ts';
 
 export type PlacedFile = ClusterFile & { readonly places: readonly PlaceSettings[] };
 
@@ -108,7 +110,7 @@ async function openFirst(
     const part = {
       slots,
       birth,
-      isFinal: !file.allowsRollback,
+      stage: firstStage(file),
       shared: { ...shared, ...known },
       wasBootstrapped: later !== undefined,
     };
@@ -152,7 +154,7 @@ async function openOther(
   try {
     const record = await openPart(
       stores,
-      { slots, birth, shared, isFinal: cluster.final === true, wasBootstrapped: born, prepare },
+      { slots, birth, shared, stage: stageOf(cluster), wasBootstrapped: born, prepare },
       randomHex,
     );
     if (record.id !== id)

@@ -76,6 +76,11 @@ export async function findLostWrite(
   return `the record of slot ${record.slot} has lost its write at revision ${record.modRevision}`;
 }
 
+/** An empty entry 0. With it, a copy from before a term's first commit has a journal that lacks that commit. */
+export function putJournalStart(term: string): { put: string; value: Uint8Array } {
+  return { put: journalKey(term, 0), value: Uint8Array.of(1) };
+}
+
 /** A journal keeps its last entry until the janitor deletes all of it, which may happen between the reads. */
 async function isEntryLost(store: ShardStore, { term, seq }: Position): Promise<boolean> {
   const prefix = journalPrefix(term);

@@ -193,12 +193,6 @@ export interface SlotRecord {
   readonly checkpoint: CheckpointRef | null;
   /** The journal since the checkpoint, oldest first. */
   readonly segments: readonly Segment[];
-  /**
-   * Names the term that the slot was given to, if that term records TTLs
-   * (storage/slots/longest-ttl.ts). The giver writes this, because by the time it is needed, the term
-   * may be over and its journal deleted.
-   */
-  readonly notesTtls?: string | undefined;
 }
 
 /**
@@ -215,8 +209,6 @@ export interface MovedRecord {
   /** The slot's state, kept in this shard while the move is pending. Null if the slot has no state. */
   readonly checkpoint: CheckpointRef | null;
   readonly pending: boolean;
-  /** Present if `term` records TTLs (storage/slots/longest-ttl.ts). */
-  readonly ttls?: 1;
 }
 
 export const NEW_SLOT: SlotRecord = { epoch: 1, owner: null, next: null, checkpoint: null, segments: [] };
@@ -258,10 +250,12 @@ export interface TermRecord {
 }
 
 export interface ClusterRecord {
-  /** A release starts only on formats that it knows. 2 added moves of slots, 3 places, and 4 is that of upgrade.ts. */
-  readonly format: 1 | 2 | 3 | 4;
-  /** The upgrade is final, so formats that the previous release lacks may be written. */
+  /** A release starts only on formats that it knows. 2 added moves of slots, 3 places. From 4 on, see upgrade.ts. */
+  readonly format: number;
+  /** The upgrade to 0.12.0 is final. */
   readonly final?: true | undefined;
+  /** The highest format whose upgrade is final. 0.12.0 writes only `final`. */
+  readonly finalFormat?: number | undefined;
   readonly id: string;
   readonly slots: number;
   readonly hash: 'halfsiphash-1-3';
@@ -285,7 +279,7 @@ export interface ClusterRecord {
    */
   readonly places?: readonly PlaceRecord[] | undefined;
   /** Set only while places are being added to a cluster that had none: the format to return to on failure. */
-  readonly adding?: ClusterRecord['format'] | undefined;
+  readonly adding?: number | undefined;
   /** The cluster has had places from the start, so no name has ever changed its place. */
   readonly alwaysPlaced?: true | undefined;
   /**

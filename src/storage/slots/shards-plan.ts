@@ -9,8 +9,9 @@
 import { Buffer } from 'node:buffer';
 import type { ShardSettings } from '../../platform/config/shards.ts';
 import { LIMITS } from '../../platform/limits.ts';
-import { getMany, type ShardStore } from '../store.ts';
+import { getMany, ShardError, type ShardStore } from '../store.ts';
 import type { WeightedShard, ShardTargets } from './target-shards.ts';
+import { CLUSTER_FORMAT, FIRST_GATED_FORMAT } from './formats.ts';
 import { type ClusterRecord, PLAN_KEY } from './records.ts';
 import type { Candidate } from './rendezvous.ts';
 
@@ -81,23 +82,29 @@ export function encodePlan(plan: ShardsPlan): Uint8Array {
   return Buffer.from(JSON.stringify(plan));
 }
 
-/** Precedes the plan in a shard that an upgrade has closed. It is no JSON, so the previous release fails on it. */
-const BAR = 'upgraded\n';
+/**
+ * Precedes the plan in a shard that an upgrade has closed, with the cluster's format. Releases before 0.12.0 fail on
+ * any bar, 0.12.0 on one with a number, and later releases on a number above their own.
+ */
+const BAR = /^upgraded(?: (\d+))?\n/;
 
-/** Returns undefined if the key holds only the bar. */
+function splitBar(value: Uint8Array | undefined): { bar: string; format: number; json: string } {
+  const text = Buffer.from(value ?? []).toString('utf8');
+  const [bar = '', format = FIRST_GATED_FORMAT] = BAR.exec(text) ?? [];
+  return { bar, format: Number(format), json: text.slice(bar.length) };
+}
+
+/** Returns undefined if the key holds only the bar. @throws ShardError if the shard is closed to this version */
 export function decodePlan(value: Uint8Array): ShardsPlan | undefined {
-  const text = Buffer.from(value).toString('utf8');
-  const json = isBarred(value) ? text.slice(BAR.length) : text;
+  const { format, json } = splitBar(value);
+  if (format > CLUSTER_FORMAT) throw new ShardError('rejected', 'a newer release has closed the shard');
   return json === '' ? undefined : (JSON.parse(json) as ShardsPlan);
 }
 
-/** @param value the encoded plan, if there is one */
-export function barredPlan(value: Uint8Array = new Uint8Array(0)): Uint8Array {
-  return isBarred(value) ? value : Buffer.concat([Buffer.from(BAR), value]);
-}
-
-function isBarred(value: Uint8Array): boolean {
-  return Buffer.from(BAR).equals(value.subarray(0, BAR.length));
+/** @param value the stored plan, if there is one */
+export function barredPlan(format: number, value: Uint8Array | undefined): Uint8Array {
+  const bar = format === FIRST_GATED_FORMAT ? 'upgraded' : `upgraded ${format}`;
+  return Buffer.from(`${bar}\n${splitBar(value).json}`);
 }
 
 /** Replaces the shard's copy if it is older than `plan`. Returns whether it did. */
@@ -106,8 +113,7 @@ export async function storePlan(store: ShardStore, plan: ShardsPlan): Promise<bo
     const [copy] = await getMany(store, [PLAN_KEY]);
     const stored = copy && decodePlan(copy.value);
     if (stored !== undefined && stored.version >= plan.version) return false;
-    const value =
-      copy !== undefined && isBarred(copy.value) ? barredPlan(encodePlan(plan)) : encodePlan(plan);
+    const value = Buffer.concat([Buffer.from(splitBar(copy?.value).bar), encodePlan(plan)]);
     const { succeeded } = await store.txn({
       compares: [{ key: PLAN_KEY, modRevision: copy?.modRevision ?? 0 }],
       changes: [{ put: PLAN_KEY, value }],

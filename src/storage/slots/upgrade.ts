@@ -1,50 +1,75 @@
 /**
- * What a shard stores about the upgrade from the previous release (docs/internals/journal.md, "Versions").
+ * What a shard stores about upgrades (docs/internals/journal.md, "Versions"). A release first closes a shard to its
+ * predecessor, by raising `format`. When none of the predecessor's processes is left, it raises `finalFormat`.
  *
- *   open ──► closed: the previous release can't start or begin a term ──► final: new formats may be written
+ *   stage        the oldest release that starts   may write
+ *   outdated     one before the previous          this version: nothing
+ *   unfinished   the previous                     this version: nothing
+ *   open         the previous                     the formats of the previous release
+ *   closed       this one                         the formats of the previous release
+ *   final        this one                         all formats
  *
- * Neither step is ever undone, except by a restore.
+ * No step is ever undone, except by a restore.
  */
 import { getMany, ShardError, type ShardStore } from '../store.ts';
-import { CLUSTER_FORMAT, PREVIOUS_RELEASE } from './formats.ts';
+import { CLUSTER_FORMAT, FIRST_GATED_FORMAT, PREVIOUS_FORMAT } from './formats.ts';
 import { EMPTY } from './halt.ts';
 import type { RunningProcess } from './processes/running.ts';
 import { CLUSTER_KEY, type ClusterRecord, decodeClusterRecord, encodeRecord, PLAN_KEY } from './records.ts';
 import { barredPlan } from './shards-plan.ts';
 
-export const STAGES = ['open', 'closed', 'final'] as const;
-export type Stage = (typeof STAGES)[number];
+/** The numbers that each stage needs, in the order of the stages. */
+const STAGES = {
+  outdated: { format: 0, finalFormat: 0 },
+  unfinished: { format: PREVIOUS_FORMAT, finalFormat: 0 },
+  open: { format: PREVIOUS_FORMAT, finalFormat: PREVIOUS_FORMAT },
+  closed: { format: CLUSTER_FORMAT, finalFormat: PREVIOUS_FORMAT },
+  final: { format: CLUSTER_FORMAT, finalFormat: CLUSTER_FORMAT },
+} as const;
+export type Stage = keyof typeof STAGES;
 
-export function stageOf({ format, final }: ClusterRecord): Stage {
-  if (format < CLUSTER_FORMAT) return 'open';
-  return final ? 'final' : 'closed';
+function finalFormatOf({ final, finalFormat }: ClusterRecord): number {
+  return finalFormat ?? (final ? FIRST_GATED_FORMAT : 0);
+}
+
+export function hasReached(record: ClusterRecord, stage: Stage): boolean {
+  return record.format >= STAGES[stage].format && finalFormatOf(record) >= STAGES[stage].finalFormat;
+}
+
+export function stageOf(record: ClusterRecord): Stage {
+  return (Object.keys(STAGES) as Stage[]).findLast((stage) => hasReached(record, stage))!;
+}
+
+/** Returns the record at this stage, or at its own if that is later. */
+export function atStage(record: ClusterRecord, stage: Stage): ClusterRecord {
+  const format = Math.max(record.format, STAGES[stage].format);
+  const finalFormat = Math.max(finalFormatOf(record), STAGES[stage].finalFormat);
+  return { ...record, format, ...(finalFormat > 0 && { final: true, finalFormat }) };
 }
 
 /** `outdated` is any release before the previous one. */
-export function releaseOf({
-  formats,
-  version,
-}: Pick<RunningProcess, 'formats' | 'version'>): 'current' | 'previous' | 'outdated' {
-  if ((formats?.cluster ?? 0) >= CLUSTER_FORMAT) return 'current';
-  return version.localeCompare(PREVIOUS_RELEASE, 'en', { numeric: true }) < 0 ? 'outdated' : 'previous';
+export function releaseOf({ formats }: Pick<RunningProcess, 'formats'>): 'current' | 'previous' | 'outdated' {
+  const format = formats?.cluster ?? 0;
+  if (format >= CLUSTER_FORMAT) return 'current';
+  return format === PREVIOUS_FORMAT ? 'previous' : 'outdated';
 }
 
 /**
  * Does nothing if the shard has reached the stage.
  *
- * The previous release checks `format` only when it starts. One that is starting just now, or was paused until its
+ * An older release checks `format` only when it starts. One that is starting just now, or was paused until its
  * leases ended, is stopped by the barred plan, which it reads before each term. A term that it is already beginning
  * depends on the revision of the cluster record.
  * @throws ShardError
  */
-export async function advanceShard(store: ShardStore, stage: Exclude<Stage, 'open'>): Promise<void> {
+export async function advanceShard(store: ShardStore, stage: Stage): Promise<void> {
   for (;;) {
     const entries = await getMany(store, [CLUSTER_KEY, PLAN_KEY]);
     const [cluster, plan] = [CLUSTER_KEY, PLAN_KEY].map((name) => entries.find(({ key }) => key === name));
     if (cluster === undefined) throw new ShardError('rejected', EMPTY);
     const record = decodeClusterRecord(cluster.value);
-    if (STAGES.indexOf(stageOf(record)) >= STAGES.indexOf(stage)) return;
-    const next: ClusterRecord = { ...record, format: CLUSTER_FORMAT, final: stage === 'final' || undefined };
+    if (hasReached(record, stage)) return;
+    const next = atStage(record, stage);
     const { succeeded } = await store.txn({
       compares: [
         { key: CLUSTER_KEY, modRevision: cluster.modRevision },
@@ -52,7 +77,7 @@ export async function advanceShard(store: ShardStore, stage: Exclude<Stage, 'ope
       ],
       changes: [
         { put: CLUSTER_KEY, value: encodeRecord(next) },
-        ...(store.engine.isShared ? [{ put: PLAN_KEY, value: barredPlan(plan?.value) }] : []),
+        ...(store.engine.isShared ? [{ put: PLAN_KEY, value: barredPlan(next.format, plan?.value) }] : []),
       ],
     });
     if (succeeded) return;

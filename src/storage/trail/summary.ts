@@ -11,8 +11,6 @@ import type { Bookmark } from './readers.ts';
 export interface SummaryRecord extends Bookmark {
   /** The process that writes this record, or '' after it has stopped. */
   readonly process: string;
-  /** Equals `process`. Version 0.11.0 stops publishing unless it does. */
-  readonly summarizer?: string | undefined;
   /** The process can't deliver signatures to Kafka. */
   readonly isStuck?: boolean | undefined;
 }

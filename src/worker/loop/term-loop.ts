@@ -12,7 +12,7 @@ import { LIMITS } from '../../platform/limits.ts';
 import { newTermId } from '../../storage/slots/placement/successors.ts';
 import { checkNotConverted } from '../../storage/slots/processes/layout.ts';
 import { decodeClusterRecord, type TermRecord, type TermState } from '../../storage/slots/records.ts';
-import { advanceShard } from '../../storage/slots/upgrade.ts';
+import { advanceShard, hasReached } from '../../storage/slots/upgrade.ts';
 import type { OwnershipLoop } from '../ownership/ownership-loop.ts';
 import { ContractViolation } from '../shard/contract.ts';
 import type { WorkerWith } from '../shard/dependencies.ts';
@@ -159,8 +159,9 @@ export class TermLoop {
     const record = decodeClusterRecord(cluster.value);
     checkNotConverted(process.region, record);
     // The shard is embedded, or was added or restored. It must be marked before it gets any new format.
-    if (this.host.upgrade.isFinal && !record.final) {
-      await advanceShard(store, 'final');
+    const stage = this.host.upgrade.isFinal ? 'final' : 'open';
+    if (!hasReached(record, stage)) {
+      await advanceShard(store, stage);
       return this.begin();
     }
     await ownership.planner.readWeights();

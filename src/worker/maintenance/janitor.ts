@@ -62,7 +62,7 @@ export class Janitor {
 /** Deletes a journal step by step. The reads are of short ranges, because etcd counts all keys of a range. */
 async function trimJournal(store: ShardStore, clock: Clock, term: string): Promise<void> {
   const prefix = journalPrefix(term);
-  // Truncation leaves a gap between the TTL marker, which is entry 0, and the other entries.
+  // Truncation leaves a gap between entry 0, which stays, and the other entries.
   const first = await firstKey(store, journalKey(term, 1), prefixEnd(prefix));
   if (first === undefined) return;
   await deleteOf(store, term, prefix, first);
@@ -113,9 +113,6 @@ async function readNamedInRecords(
     if (!key.startsWith(SLOT_PREFIX)) return;
     const record = decodeSlotRecord(value);
     for (const { term } of record.segments) terms.add(term);
-    // Keep the journal of the last owner: 0.11.0 looks for its TTL marker, unless the record has that.
-    const last = record.owner ?? record.next;
-    if (last !== null && last !== record.notesTtls) terms.add(last);
     name(key.slice(SLOT_PREFIX.length), record.checkpoint);
   });
   return { terms, checkpoints };

@@ -348,7 +348,7 @@ export class RoundTrips implements PipelineOwner<SentRound> {
     allowsFollowers: boolean,
   ): EntryBytes {
     const { effects } = round;
-    if (effects.count > 0 && this.host.upgrade.isFinal) effects.stamp(this.host.clock.wallMs());
+    if (effects.count > 0) effects.stamp(this.host.clock.wallMs());
     const bytes = effects.at - effects.start;
     this.termRecordChanged = false;
     const seq = ++this.sentSeq;

@@ -26,7 +26,7 @@ import { type Clock, sleep } from '../../platform/clock.ts';
 import { failureTimes } from '../../platform/failure-times.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { READABLE_FORMATS } from '../../storage/slots/formats.ts';
-import { putTtlMarker } from '../../storage/slots/longest-ttl.ts';
+import { putJournalStart } from '../../storage/slots/positions.ts';
 import {
   begunKey,
   decodeTermRecord,
@@ -202,7 +202,7 @@ export class Term {
         ...[key, begunKey(id), HALTED_KEY].map((absent) => ({ key: absent, modRevision: 0 })),
         ...onlyIf,
       ],
-      changes: [...puts, putTtlMarker(id)],
+      changes: [...puts, putJournalStart(id)],
     });
     if (!result.succeeded)
       throw new ShardError(

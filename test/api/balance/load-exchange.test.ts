@@ -7,7 +7,7 @@ import { systemClock } from '../../../src/platform/clock.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import type { TermInfo } from '../../../src/worker/channel/messages.ts';
 
-test('the first owner that can collect reports returns the recent ones of the same region', async () => {
+test('the first owner of a region returns its recent reports', async () => {
   let now = 0;
   const called: string[] = [];
   const owners = Object.entries({ a: 'us', b: 'eu', c: 'eu' }).map(([process, region]) => ({
@@ -18,7 +18,7 @@ test('the first owner that can collect reports returns the recent ones of the sa
       living: () => owners,
       call: async ({ process }, call) => {
         called.push(process);
-        return process === 'b' ? {} : JSON.parse(loads.serve(JSON.stringify(call))!);
+        return JSON.parse(loads.serve(JSON.stringify(call))!);
       },
     },
     { ...systemClock, now: () => now },
@@ -31,7 +31,7 @@ test('the first owner that can collect reports returns the recent ones of the sa
   expect(await othersOf('c', 'eu')).toEqual(['gateway']);
   now += LIMITS.loadReportMs + 1;
   expect(await othersOf('gateway', 'eu')).toEqual([]);
-  expect(called).toEqual(['b', 'c', 'a', 'c']);
+  expect(called).toEqual(['b', 'a', 'b', 'b']);
 });
 
 test('an owner that only a lost shard lists collects no reports', async () => {

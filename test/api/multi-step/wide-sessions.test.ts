@@ -122,9 +122,9 @@ it('asks again for the slots that a response has not covered', async () => {
 
 it('ends when a term reports lost locks', async () => {
   await holdAll(40);
-  // The flag precedes the 64 bytes with the slots.
+  // The flag precedes the 64 bytes with the slots, and the empty list of forced claims follows them.
   gate.rewrite = (kind, response) => {
-    if (kind === Kind.stubRenew) response[response.length - 65] = 1;
+    if (kind === Kind.stubRenew) response[response.length - 67] = 1;
   };
   expect(await ask(Kind.sessionRenew)).toMatchObject({ code: 'session_ended' });
   expect(gate.sessions).toEqual([]);

@@ -120,7 +120,7 @@ export async function startRig(options: RigOptions = {}): Promise<Rig> {
     layout: { slots: SLOTS, hashKey: { k0: 1, k1: 2 } },
     shards: { settings: SHARDS, names: SHARDS.map(({ name }) => name) },
     ...{ requestTimeoutMs, clock, defer: setImmediate, log, follower: pool, workers: pool },
-    transport: webSocketTransport({ cluster: 'c', process: id, key }),
+    transport: webSocketTransport({ derivedKey: new Uint8Array(32), cluster: 'c', process: id, key }),
     outages: new Outages({ info() {}, warn() {} }, clock),
   });
   const { routing } = core;

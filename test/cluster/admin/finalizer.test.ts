@@ -2,23 +2,27 @@
 import { describe, expect, it } from 'vitest';
 import { Random } from '../../../harness/random.ts';
 import { Finalizer, QUIET_MS } from '../../../src/cluster/admin/finalizer.ts';
+import { startUpgrade } from '../../../src/cluster/admin/start-upgrade.ts';
 import { checkReleases } from '../../../src/cluster/admin/upgrade-survey.ts';
 import { type Clock, sleep } from '../../../src/platform/clock.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { UpgradeGate } from '../../../src/platform/upgrade-gate.ts';
 import { openCluster } from '../../../src/storage/slots/bootstrap.ts';
+import { CLUSTER_FORMAT } from '../../../src/storage/slots/formats.ts';
 import { haltShard } from '../../../src/storage/slots/halt.ts';
 import { readMembership } from '../../../src/storage/slots/membership.ts';
 import { GATEWAY_PREFIX } from '../../../src/storage/slots/processes/running.ts';
 import {
   CLUSTER_KEY,
+  type ClusterRecord,
   decodeClusterRecord,
+  encodeRecord,
   encodeTermRecord,
   HALTED_KEY,
   PLAN_KEY,
   termKey,
 } from '../../../src/storage/slots/records.ts';
-import { type ShardsPlan, storePlan } from '../../../src/storage/slots/shards-plan.ts';
+import { barredPlan, type ShardsPlan, storePlan } from '../../../src/storage/slots/shards-plan.ts';
 import { advanceShard, stageOf } from '../../../src/storage/slots/upgrade.ts';
 import type { ShardStore } from '../../../src/storage/store.ts';
 import type { ProcessIdentity } from '../../../src/worker/channel/messages.ts';
@@ -32,8 +36,18 @@ const SHARDS = ['s0', 's1', 's2'].map(
 );
 const SETTLED_MS = 3 * QUIET_MS;
 
+const formatsOf = (version: string) => (version === '0.12.0' ? { formats: { cluster: 4 } } : {});
+const TERM = { lane: 0, born: 1, state: 'serving', seq: 0 } as const;
 const termOf = (process: string, version: string): Uint8Array =>
-  encodeTermRecord({ process, address: `${process}:1`, version, lane: 0, born: 1, state: 'serving', seq: 0 });
+  encodeTermRecord({ process, address: `${process}:1`, version, ...formatsOf(version), ...TERM });
+
+/** How 0.12.0 reads the plan. @throws SyntaxError */
+function readAsPrevious(value: Uint8Array): void {
+  const json = Buffer.from(value)
+    .toString()
+    .replace(/^upgraded\n/, '');
+  if (json !== '') JSON.parse(json);
+}
 
 class Scene {
   readonly random: Random;
@@ -101,17 +115,17 @@ class Scene {
   }
 }
 
-/** Takes the steps of 0.11.0: it checks the format once, and reads the cluster record and the plan before a term. */
+/** Takes the steps of 0.12.0: it checks the format once, and reads the cluster record and the plan before a term. */
 async function runPrevious(scene: Scene, startMs: number, onTerm: () => void): Promise<void> {
   const { domain, clock, connections } = scene.connect();
   const key = termKey(domain.name);
   const serve = async (store: ShardStore, shard: number): Promise<void> => {
     const cluster = (await store.get(CLUSTER_KEY))!;
     const plan = await store.get(PLAN_KEY);
-    if (plan !== undefined) JSON.parse(Buffer.from(plan.value).toString());
+    if (plan !== undefined) readAsPrevious(plan.value);
     await sleep(clock, scene.random.between(0, 200));
     const compares = [{ key: CLUSTER_KEY, modRevision: cluster.modRevision }];
-    const changes = [{ put: key, value: termOf(domain.name, '0.11.0') }];
+    const changes = [{ put: key, value: termOf(domain.name, '0.12.0') }];
     if (!scene.stores[shard].txn({ compares, changes }, 'previous').succeeded) return;
     onTerm();
     await sleep(clock, scene.random.between(0, 3_000));
@@ -150,11 +164,15 @@ it('is never final while the previous release has a term, whenever that starts',
 });
 
 it.each<[string, (scene: Scene) => () => void]>([
-  ['process old:1 (0.11.0)', (scene) => scene.put(2, termKey('a'), termOf('old', '0.11.0'))],
+  ['process old:1 (0.12.0)', (scene) => scene.put(2, termKey('a'), termOf('old', '0.12.0'))],
   [
-    'gateway old:1 (0.11.0)',
+    'gateway old:1 (0.12.0)',
     (scene) =>
-      scene.put(1, `${GATEWAY_PREFIX}g`, Buffer.from('{"id":"g","address":"old:1","version":"0.11.0"}')),
+      scene.put(
+        1,
+        `${GATEWAY_PREFIX}g`,
+        Buffer.from('{"id":"g","address":"old:1","version":"0.12.0","formats":{"cluster":4}}'),
+      ),
   ],
   [
     "shard s1 can't be checked: it is halted",
@@ -212,19 +230,77 @@ it('keeps the plan readable for this version, and barred for the previous releas
   for (const version of [1, 2]) {
     await scene.finish(storePlan(store, { version } as ShardsPlan));
     expect((await scene.finish(readMembership(store))).plan).toEqual({ version });
-    expect(() => JSON.parse(Buffer.from(scene.stores[0].get(PLAN_KEY)!.value).toString())).toThrow(
-      SyntaxError,
-    );
+    expect(() => readAsPrevious(scene.stores[0].get(PLAN_KEY)!.value)).toThrow(SyntaxError);
   }
+  scene.put(0, PLAN_KEY, barredPlan(CLUSTER_FORMAT + 1, undefined));
+  await expect(scene.finish(readMembership(store))).rejects.toThrow('a newer release has closed the shard');
+});
+
+describe('a start on the data of older releases', () => {
+  type Stored = Pick<ClusterRecord, 'format' | 'final'>;
+  const NOT_FINAL: Stored[] = [{ format: 1 }, { format: 3 }, { format: 4 }];
+
+  async function begin(stored: Stored): Promise<Scene> {
+    const scene = await Scene.begin();
+    for (const [shard, store] of scene.stores.entries()) {
+      const record = decodeClusterRecord(store.get(CLUSTER_KEY)!.value);
+      scene.put(
+        shard,
+        CLUSTER_KEY,
+        encodeRecord({ ...record, final: undefined, finalFormat: undefined, ...stored }),
+      );
+    }
+    return scene;
+  }
+
+  function start(scene: Scene): Promise<UpgradeGate> {
+    const { connections, clock } = scene.connect();
+    return scene.finish(startUpgrade(connections, clock, false));
+  }
+
+  it('keeps the gate shut beside the previous release, although that has opened its own', async () => {
+    const scene = await begin({ format: 4, final: true });
+    scene.put(0, termKey('a'), termOf('old', '0.12.0'));
+    expect([(await start(scene)).isFinal, ...scene.stages]).toEqual([false, 'open', 'open', 'open']);
+  });
+
+  it.each(NOT_FINAL)('is rejected beside the previous release, and changes nothing: %o', async (stored) => {
+    const scene = await begin(stored);
+    scene.put(0, termKey('a'), termOf('old', '0.12.0'));
+    const before = scene.stages;
+    await expect(start(scene)).rejects.toThrow('The upgrade to 0.12.0 is not final');
+    expect(scene.stages).toEqual(before);
+  });
+
+  it.each(NOT_FINAL)('closes it to all but the previous release if nothing runs: %o', async (stored) => {
+    const scene = await begin(stored);
+    expect((await start(scene)).isFinal).toBe(false);
+    for (const store of scene.stores) {
+      expect(decodeClusterRecord(store.get(CLUSTER_KEY)!.value)).toMatchObject({ format: 4, final: true });
+      expect(Buffer.from(store.get(PLAN_KEY)!.value).toString()).toBe('upgraded\n');
+    }
+  });
+
+  it('is rejected if an older process joins just before the shards are closed', async () => {
+    const scene = await begin({ format: 3 });
+    const { connections, clock } = scene.connect();
+    const txn = connections[0].txn.bind(connections[0]);
+    connections[0].txn = (request) => {
+      if (request.changes.length > 0) scene.put(2, termKey('a'), termOf('old', '0.11.0'));
+      return txn(request);
+    };
+    await expect(scene.finish(startUpgrade(connections, clock, false))).rejects.toThrow('old:1 (0.11.0)');
+    expect(scene.stages).toEqual(['unfinished', 'unfinished', 'unfinished']);
+  });
 });
 
 describe('a process older than the previous release', () => {
-  const check = (scene: Scene): Promise<boolean> => {
+  const check = (scene: Scene): Promise<string> => {
     const { connections, clock } = scene.connect();
     return scene.finish(checkReleases(connections, clock));
   };
 
-  it.each(['0.10.0', '0.9.0', '0.1.0'])('prevents a start: %s', async (version) => {
+  it.each(['0.11.0', '0.9.0', '0.1.0'])('prevents a start: %s', async (version) => {
     const scene = await Scene.begin();
     scene.put(2, termKey('a'), termOf('old', version));
     await expect(check(scene)).rejects.toThrow(
@@ -234,20 +310,20 @@ describe('a process older than the previous release', () => {
 
   it('prevents no start if only its lease is left', async () => {
     const scene = await Scene.begin();
-    scene.put(0, termKey('b'), termOf('previous', '0.11.0'));
-    const expire = scene.put(2, termKey('a'), termOf('old', '0.10.0'));
+    scene.put(0, termKey('b'), termOf('previous', '0.12.0'));
+    const expire = scene.put(2, termKey('a'), termOf('old', '0.11.0'));
     scene.connect().clock.after(LIMITS.leaseTtlMs + 1_000, expire);
-    expect(await check(scene)).toBe(false);
+    expect(await check(scene)).toBe('open');
   });
 
   it('is logged and counted by a running process', async () => {
     const scene = await Scene.begin();
     const { finalizer } = scene.start({ allowsRollback: true });
-    const end = scene.put(2, termKey('a'), termOf('old', '0.10.0'));
+    const end = scene.put(2, termKey('a'), termOf('old', '0.11.0'));
     await scene.run(SETTLED_MS);
     expect([finalizer.outdated, scene.errors]).toEqual([
       1,
-      [expect.stringContaining('stop process old:1 (0.10.0)')],
+      [expect.stringContaining('stop process old:1 (0.11.0)')],
     ]);
     end();
     await scene.run(SETTLED_MS);

@@ -1,5 +1,5 @@
 /** A shard that went back in time, from the moment an operator accepts its data until it is served again. */
-import { beforeEach, expect, it } from 'vitest';
+import { expect, it } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { Term, type TermObserver } from '../../../src/worker/term/term.ts';
 import { acceptRestored, hasData } from '../../../src/cluster/admin/restored-shard.ts';
@@ -17,14 +17,23 @@ import {
   RESTORES_KEY,
   slotKey,
 } from '../../../src/storage/slots/records.ts';
-import { acquire, WorkerRig, type RigWorker, SLOTS, SOON_MS, withoutTokenFloor } from '../../worker/rig.ts';
+import {
+  acquire,
+  WorkerRig,
+  type RigWorker,
+  SLOTS,
+  SOON_MS,
+  stopWallClocks,
+  withRigWallClock,
+} from '../../worker/rig.ts';
 import { CALM, ModelConnection } from '../../sim/world/model-connection.ts';
 import { ModelStore } from '../../sim/world/model-store.ts';
 import { Random } from '../../../harness/random.ts';
 import { Domain } from '../../sim/world/scheduler.ts';
 import { SimClock } from '../../sim/world/sim-clock.ts';
 
-beforeEach(withoutTokenFloor);
+/** With all wall clocks stuck at 1970, only the count of restores raises the tokens. */
+const withoutClocks = (): void => stopWallClocks(0);
 
 const WAIT_MS = 60_000;
 const RAISE = 2 ** 32;
@@ -44,13 +53,13 @@ function otherShard(rig: WorkerRig, name = 's1'): { store: ModelStore; connectio
 }
 
 async function accept(rig: WorkerRig, others: readonly ShardStore[] = [], waitMs = WAIT_MS): Promise<number> {
-  const { connection } = rig.connect('operator', new Domain('operator'));
+  const domain = new Domain('operator');
+  const { connection, clock } = rig.connect('operator', domain);
   const id = `0operator${rig.now}`;
   const accepted = acceptRestored(connection, others, {
     waitMs,
     id,
-    // The wall clock is stuck at 1970, so only the count of restores raises the tokens.
-    clock: { now: () => rig.now, wallMs: () => 0 },
+    clock: withRigWallClock(clock.for(domain)),
   });
   let done = false;
   accepted.then(
@@ -78,35 +87,40 @@ function end({ workers, scheduler }: WorkerRig): void {
   for (const worker of workers) worker.kill();
 }
 
-it('grants nothing before the longest TTL has passed, and then only higher fencing tokens', async () => {
-  const { rig, workers } = await WorkerRig.resolved('a', 'b');
-  const slots = [workers[0], workers[1]].map(({ served }) => [...served][0]);
-  for (const slot of slots) await take(workers, slot, `kept ${slot}`);
-  const restore = rig.store.snapshot();
-  const lost: number[] = [];
-  for (const slot of slots) lost.push(await take(workers, slot, `lost ${slot}`));
-  restore();
-  expect(await rig.until(() => isHalted(rig), HALTED_MS)).toBe(true);
-  const haltedAt = rig.now;
-  await rig.run(HALTED_MS);
+it.each(['right', 'stuck'])(
+  'grants nothing before the longest TTL has passed, and then only higher fencing tokens (%s clocks)',
+  async (clocks) => {
+    if (clocks === 'stuck') withoutClocks();
+    const { rig, workers } = await WorkerRig.resolved('a', 'b');
+    const slots = [workers[0], workers[1]].map(({ served }) => [...served][0]);
+    for (const slot of slots) await take(workers, slot, `kept ${slot}`);
+    const restore = rig.store.snapshot();
+    const lost: number[] = [];
+    for (const slot of slots) lost.push(await take(workers, slot, `lost ${slot}`));
+    restore();
+    expect(await rig.until(() => isHalted(rig), HALTED_MS)).toBe(true);
+    const haltedAt = rig.now;
+    await rig.run(HALTED_MS);
 
-  expect(await accept(rig)).toBe(SLOTS);
-  await rig.run(haltedAt + WAIT_MS - SOON_MS - rig.now);
-  expect([isHalted(rig), rig.terms().size]).toEqual([true, 0]);
-  const waits = rig.heard.filter((one) => one.kind === 'shard' && one.endsAt !== undefined);
-  expect(waits).toMatchObject(
-    workers.map(() => ({ up: false, reason: expect.stringMatching(/^waiting until \d{4}-/) })),
-  );
-  await rig.run(HALTED_MS + SERVED_MS + SOON_MS);
-  for (const [i, slot] of slots.entries()) {
-    const other = acquire(slot, 'somebody-else-0123456789', { name: `kept ${slot}` });
-    expect((await ownerOf(workers, slot).ask(other)).status).toBe(409);
-    expect(await take(workers, slot, `lost ${slot}`)).toBeGreaterThan(Math.max(lost[i], RAISE));
-  }
-  end(rig);
-});
+    expect(await accept(rig)).toBe(SLOTS);
+    await rig.run(haltedAt + WAIT_MS - SOON_MS - rig.now);
+    expect([isHalted(rig), rig.terms().size]).toEqual([true, 0]);
+    const waits = rig.heard.filter((one) => one.kind === 'shard' && one.endsAt !== undefined);
+    expect(waits).toMatchObject(
+      workers.map(() => ({ up: false, reason: expect.stringMatching(/^waiting until \d{4}-/) })),
+    );
+    await rig.run(HALTED_MS + SERVED_MS + SOON_MS);
+    for (const [i, slot] of slots.entries()) {
+      const other = acquire(slot, 'somebody-else-0123456789', { name: `kept ${slot}` });
+      expect((await ownerOf(workers, slot).ask(other)).status).toBe(409);
+      expect(await take(workers, slot, `lost ${slot}`)).toBeGreaterThan(Math.max(lost[i], RAISE));
+    }
+    end(rig);
+  },
+);
 
 it('raises the tokens above those of an earlier restore, even if the copy predates it', async () => {
+  withoutClocks();
   const { rig, workers } = await WorkerRig.resolved('a', 'b');
   const other = otherShard(rig);
   const restore = rig.store.snapshot();
@@ -126,6 +140,7 @@ it('raises the tokens above those of an earlier restore, even if the copy predat
 });
 
 it('follows slots that have moved between the shards since the copy', async () => {
+  withoutClocks();
   const { rig, workers } = await WorkerRig.resolved('a', 'b');
   const { store, connection } = otherShard(rig);
   const put = (key: string, record: Parameters<typeof encodeRecord>[0]) => ({
@@ -197,6 +212,7 @@ it('takes back a half-finished move that the copy has forgotten, but no move of 
 });
 
 it('starts again if a move arrives after some slots were raised, and keeps their locks', async () => {
+  withoutClocks();
   const { rig, workers } = await WorkerRig.resolved('a', 'b');
   await take(workers, 0, 'kept');
   const last = slotKey(SLOTS - 1);

@@ -10,8 +10,8 @@ import {
 } from '../../../src/cluster/peers/handshake.ts';
 import { KEY, testRandom } from './rig.ts';
 
-const A: PeerIdentity = { cluster: 'c', process: 'a', key: KEY };
-const B: PeerIdentity = { cluster: 'c', process: 'b', key: KEY };
+const A: PeerIdentity = { derivedKey: new Uint8Array(32), cluster: 'c', process: 'a', key: KEY };
+const B: PeerIdentity = { derivedKey: new Uint8Array(32), cluster: 'c', process: 'b', key: KEY };
 
 function sent(step: Step): Uint8Array {
   if (step.kind === 'rejected' || step.send === undefined)
@@ -59,24 +59,16 @@ describe('the handshake', () => {
     expect(shake({ ...A, ...a }, { ...B, ...b }, meant)).toMatch(reason);
   });
 
-  test('without a cluster key needs the secret of the shards once the upgrade is final', () => {
-    const derived = (isFinal: boolean, secret = 'ab') => ({
-      key: undefined,
-      derived: { key: derivedKeyOf(secret), upgrade: { isFinal } },
-    });
-    const [previous, waiting, final, stranger] = [
-      { key: undefined },
-      derived(false),
-      derived(true),
-      derived(true, 'cd'),
-    ];
+  test('without a cluster key needs the secret of the shards', () => {
+    const member = { key: undefined, derivedKey: derivedKeyOf('ab') };
     const isWelcome = (a: Partial<PeerIdentity>, b: Partial<PeerIdentity>): boolean =>
       Array.isArray(shake({ ...A, ...a }, { ...B, ...b }));
-    const openers = [previous, waiting, final, stranger];
-    expect(openers.map((opener) => isWelcome(opener, previous))).toEqual([true, true, false, false]);
-    expect(openers.map((opener) => isWelcome(opener, waiting))).toEqual([true, true, true, false]);
-    expect(openers.map((opener) => isWelcome(opener, final))).toEqual([false, false, true, false]);
-    expect(openers.map((opener) => isWelcome(opener, { ...final, key: KEY }))).not.toContain(true);
+    const strangers = [new Uint8Array(0), derivedKeyOf('cd')].map((derivedKey) => ({
+      ...member,
+      derivedKey,
+    }));
+    expect([member, ...strangers].map((opener) => isWelcome(opener, member))).toEqual([true, false, false]);
+    expect(isWelcome(member, { ...member, key: KEY })).toBe(false);
   });
 
   test('over TLS is rejected if the opener saw another certificate than the acceptor has', () => {

@@ -293,7 +293,10 @@ describe('bounds', () => {
   test('forwards to a peer that does not read are rejected, and other links are not affected', () => {
     const pair = Pair.up();
     const { sender, network } = pair;
-    const other = new Owner({ cluster: 'c', process: 'x', key: KEY }, new SteppedClock(9));
+    const other = new Owner(
+      { derivedKey: new Uint8Array(32), cluster: 'c', process: 'x', key: KEY },
+      new SteppedClock(9),
+    );
     network.owners.set('127.0.0.1:2', other);
     sender.peers.update([
       { id: 'b', address: '127.0.0.1:7420' },

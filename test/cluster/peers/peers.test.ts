@@ -70,7 +70,7 @@ test.each([
   if (cluster !== undefined)
     network.owners.set(
       '127.0.0.1:7420',
-      new Owner({ cluster, process: 'new', key: KEY }, new SteppedClock(0)),
+      new Owner({ derivedKey: new Uint8Array(32), cluster, process: 'new', key: KEY }, new SteppedClock(0)),
     );
   pair.cable.cut('connection reset');
   expect(sender.peers.contacts()).toMatchObject([{ process: 'b', vacated: undefined }]);

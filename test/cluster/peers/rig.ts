@@ -265,9 +265,16 @@ export class Pair {
     const { address = '127.0.0.1:7420' } = options;
     const key = 'key' in options ? options.key : KEY;
     const ownerKey = 'ownerKey' in options ? options.ownerKey : key;
-    this.owner = new Owner({ cluster: 'c', process: 'b', key: ownerKey }, new SteppedClock(5_000_000));
+    this.owner = new Owner(
+      { derivedKey: new Uint8Array(32), cluster: 'c', process: 'b', key: ownerKey },
+      new SteppedClock(5_000_000),
+    );
     this.network.owners.set(address, this.owner);
-    this.sender = new Sender({ cluster: 'c', process: 'a', key }, this.network.open, new SteppedClock(1_000));
+    this.sender = new Sender(
+      { derivedKey: new Uint8Array(32), cluster: 'c', process: 'a', key },
+      this.network.open,
+      new SteppedClock(1_000),
+    );
     this.sender.peers.update([
       { id: 'a', address: 'nowhere:1' },
       { id: 'b', address },

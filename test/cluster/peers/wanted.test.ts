@@ -49,7 +49,10 @@ describe('the wanted slots', () => {
   test('are sent to every peer, also to one that joins later', () => {
     const pair = Pair.up();
     const { sender, network } = pair;
-    const other = new Owner({ cluster: 'c', process: 'x', key: KEY }, new SteppedClock(9));
+    const other = new Owner(
+      { derivedKey: new Uint8Array(32), cluster: 'c', process: 'x', key: KEY },
+      new SteppedClock(9),
+    );
     network.owners.set('127.0.0.1:2', other);
     sender.peers.setWantedSlots(slots(5));
     sender.peers.update([

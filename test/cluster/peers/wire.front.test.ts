@@ -53,16 +53,21 @@ function listen(owner: Owner) {
 }
 
 function realSender(address: string, key: Uint8Array | undefined): Sender {
-  const sender = new Sender({ cluster: 'c', process: 'a', key }, openWebSocket, turnClock as never, {
-    defer: (run) => void setImmediate(run),
-  });
+  const sender = new Sender(
+    { derivedKey: new Uint8Array(32), cluster: 'c', process: 'a', key },
+    openWebSocket,
+    turnClock as never,
+    {
+      defer: (run) => void setImmediate(run),
+    },
+  );
   sender.peers.update([{ id: 'b', address }]);
   CLEAN_UP.push(() => sender.peers.close());
   return sender;
 }
 
 function realOwner(key: Uint8Array | undefined): Owner {
-  return new Owner({ cluster: 'c', process: 'b', key }, turnClock as never);
+  return new Owner({ derivedKey: new Uint8Array(32), cluster: 'c', process: 'b', key }, turnClock as never);
 }
 
 test('a link connects, carries frames of all sizes both ways, and connects again after a break', async () => {

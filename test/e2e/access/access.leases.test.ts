@@ -265,10 +265,6 @@ describe('callers with all combinations of namespaces, prefixes and rights', () 
     maxLength: 4,
   });
 
-  test('a single process does not warn about a missing cluster key', () => {
-    expect(server.output).not.toContain('keys without cluster-key');
-  });
-
   test('a request is forbidden exactly if its name is not allowed, and reveals no other name', async () => {
     const ways = Object.entries(WAYS);
     await fc.assert(

@@ -84,10 +84,13 @@ describe.skipIf(etcdMissing)('a service with API keys', () => {
 
   test('rejects a peer that knows only the ids which the API shows', async () => {
     const { body, headers } = await as(admin).call('GET', '/v1/cluster');
-    const credentials = { cluster: headers.get('holdfast-cluster')!, key: undefined };
+    const credentials = {
+      cluster: headers.get('holdfast-cluster')!,
+      key: undefined,
+      derivedKey: new Uint8Array(0),
+    };
     const target = { id: body.process.id, address: `127.0.0.1:${stage.server.port}` };
     expect(await probeLink(credentials, target)).toContain('the cluster keys differ');
-    expect(stage.server.output).not.toContain('keys without cluster-key');
   });
 
   test("enforces each key's rights on calls, batch items and frames", async () => {

@@ -91,7 +91,7 @@ describe.skipIf(etcdMissing)('quotas', () => {
       429,
       expect.stringContaining('quota of sessions (2)'),
     ]);
-    await small.call('DELETE', `/v1/sessions/${sessions[0].body.sessionId}`);
+    await small.session('DELETE', sessions[0].body.sessionId);
     expect((await open()).status).toBe(201);
   });
 

@@ -43,13 +43,10 @@ describe.skipIf(etcdMissing || releaseMissing)('embedded shards and the previous
     }
   }
 
-  it('this version serves the folder after a crash of either, and the release only after a clean stop', async () => {
+  it('each version serves the folder after a crash of the other', async () => {
     const serve = (program: string) => start(program, '--workers', '2', '--audit', 'audit').then(goOn);
     await serve(ROOT);
     await server.kill();
-    await expect(serve(release)).rejects.toThrow('another version of Holdfast');
-    await serve(ROOT);
-    await server.stop();
     await serve(release);
     await server.kill();
     await serve(ROOT);

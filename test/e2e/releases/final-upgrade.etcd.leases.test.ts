@@ -1,4 +1,5 @@
 /** The upgrade gate, beside the real previous release. */
+import { join } from 'node:path';
 import { afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { until } from '../../../harness/patience.ts';
 import { PROVISION_MS, shardOn } from '../../../harness/servers/etcd.ts';
@@ -10,7 +11,11 @@ import { HttpClient } from '../http.ts';
 import { Stage, type StoreName } from '../stores.ts';
 import { doctor, matching } from '../../cli/doctor/report.ts';
 import { openEtcdStore } from '../../../src/storage/etcd/store.ts';
+import { openEmbeddedStore } from '../../../src/storage/embedded/store.ts';
 import { GATEWAY_PREFIX } from '../../../src/storage/slots/processes/running.ts';
+import { CLUSTER_KEY, decodeClusterRecord } from '../../../src/storage/slots/records.ts';
+import { restore } from './stored/fixture.ts';
+import { listed } from './stored/locks.ts';
 
 const ONE_WORKER = ['--workers', '1'];
 const current = { args: ONE_WORKER };
@@ -19,6 +24,8 @@ const reversible = { args: [...ONE_WORKER, '--allow-rollback'] };
 async function upgradeOf({ url }: HoldfastServer): Promise<{ final: boolean; detail?: string }> {
   return (await new HttpClient(url).call('GET', '/v1/cluster')).body.upgrade;
 }
+
+const nameOf = (lock: unknown): string => (lock as { name: string }).name;
 
 const heldUpBy = (server: HoldfastServer, cause: string) =>
   until(async () =>
@@ -46,7 +53,7 @@ describe.skipIf(etcdMissing || releaseMissing)('the upgrade', () => {
   async function expectPreviousRejected(): Promise<void> {
     const late = await stage.spawn(previous);
     expect((await late.ended).code).toBe(78);
-    expect(late.output).toContain('has format 4');
+    expect(late.output).toContain('has format 5');
   }
 
   it('of a data folder is final before the first request, unless --allow-rollback is set', async () => {
@@ -67,6 +74,32 @@ describe.skipIf(etcdMissing || releaseMissing)('the upgrade', () => {
     expect(stage.server.output).toContain('--allow-rollback has no effect');
   });
 
+  it('closes a folder of 0.11.0 to that release, also with --allow-rollback', async () => {
+    await open('embedded');
+    const before = await restore('d5c505cb', { folder: stage.folder });
+    await (await stage.start(reversible)).kill();
+    const store = openEmbeddedStore({ name: 's0', folder: join(stage.folder, 'data', 's0') });
+    const cluster = await store.get(CLUSTER_KEY).finally(() => store.close());
+    expect(decodeClusterRecord(cluster!.value)).toMatchObject({ format: 4, final: true });
+    expect(await upgradeOf(await stage.start(previous))).toEqual({ final: true });
+    expect((await listed(stage.http)).map(nameOf)).toEqual(before.map(nameOf));
+  });
+
+  it('is rejected beside a previous release whose own upgrade is not final, until that has stopped', async () => {
+    await open('etcd');
+    const old = await stage.start({ ...reversible, program: previous.program });
+    const { lockToken } = (await stage.http.acquire('kept', { ttlMs: 600_000 })).body;
+    const early = await stage.spawn(current);
+    expect((await early.ended).code).toBe(78);
+    expect(early.output).toContain('The upgrade to 0.12.0 is not final');
+    expect(await diagnosis('--shards', 'shards.yaml')).toEqual(matching(/^fail .*0.12.0 is not final/));
+    await heldUpBy(old, '--allow-rollback');
+    await old.stop();
+    await heldUpBy(await stage.start(reversible), '--allow-rollback');
+    expect((await stage.http.renew('kept', lockToken)).status).toBe(200);
+    expect((await stage.http.acquire('job', { firing: 'monday' })).status).toBe(201);
+  });
+
   it('of a new cluster is final from the start', async () => {
     await open('etcd');
     expect(await upgradeOf(await stage.start(current))).toEqual({ final: true });
@@ -79,7 +112,7 @@ describe.skipIf(etcdMissing || releaseMissing)('the upgrade', () => {
     await stage.start(reversible);
     const store = openEtcdStore(shardOn(stage.etcd[1]));
     onTestFinished(() => store.close());
-    const value = Buffer.from('{"id":"old","address":"old:1","version":"0.10.0","plan":0}');
+    const value = Buffer.from('{"id":"old","address":"old:1","version":"0.11.0","plan":0}');
     const write = () => store.txn({ compares: [], changes: [{ put: `${GATEWAY_PREFIX}old`, value }] });
     await write();
     const starting = await stage.spawn(current);
@@ -89,7 +122,7 @@ describe.skipIf(etcdMissing || releaseMissing)('the upgrade', () => {
       return !starting.isRunning;
     });
     expect((await starting.ended).code).toBe(78);
-    expect(starting.output).toMatch(/gateway old:1 \(0\.10\.0\).*stop all processes/);
+    expect(starting.output).toMatch(/gateway old:1 \(0\.11\.0\).*stop all processes/);
     await until(async () =>
       expect((await stage.http.call('GET', '/metrics')).body).toMatch(/^holdfast_outdated_processes 1$/m),
     );
@@ -100,16 +133,16 @@ describe.skipIf(etcdMissing || releaseMissing)('the upgrade', () => {
     const old = await stage.start(previous);
     const { lockToken } = (await stage.http.acquire('kept', { ttlMs: 600_000 })).body;
     const upgraded = await stage.start(current);
-    await heldUpBy(upgraded, `process 127.0.0.1:${old.port} (0.11.0)`);
+    await heldUpBy(upgraded, `process 127.0.0.1:${old.port} (0.12.0)`);
     const gateway = await stage.start({ program: previous.program, args: ['--role', 'gateway'] });
     const holding = await stage.start({ args: ['--role', 'gateway', '--allow-rollback'] });
     await heldUpBy(upgraded, `--allow-rollback is set on gateway 127.0.0.1:${holding.port}`);
     expect(await diagnosis('--shards', 'shards.yaml')).toEqual(
-      matching(/^warn .*rollback to 0.11.0 is possible: --allow-rollback/),
+      matching(/^warn .*rollback to 0.12.0 is possible: --allow-rollback/),
     );
     old.signal('SIGSTOP');
     await holding.stop();
-    await heldUpBy(upgraded, `still runs: gateway 127.0.0.1:${gateway.port} (0.11.0)`);
+    await heldUpBy(upgraded, `still runs: gateway 127.0.0.1:${gateway.port} (0.12.0)`);
     const follower = await stage.start({ args: ['--role', 'gateway'] });
     await gateway.stop();
 

@@ -141,6 +141,10 @@ function recordInWords(record: CheckpointRecord): object {
     case 'ended':
     case 'keyed':
       return { record: kind, ageMs: record.ageMs, tokenFingerprint: record.fingerprint };
+    case 'expired':
+      return { record: kind, sessionFingerprint: record.value };
+    case 'forced':
+      return { record: kind, fencingToken: record.value };
     default:
       return { record: kind };
   }

@@ -4,7 +4,7 @@ import { slotsThatNeed } from '../../../src/cluster/admin/removed-shards.ts';
 import { whyPublishersNeed } from '../../../src/cluster/admin/unpublished-trail.ts';
 import { sleep } from '../../../src/platform/clock.ts';
 import type { ShardSettings } from '../../../src/platform/config/shards.ts';
-import { ClusterUnreachable, raiseFormat } from '../../../src/storage/slots/bootstrap.ts';
+import { ClusterUnreachable, checkAllJoined } from '../../../src/storage/slots/bootstrap.ts';
 import { hasShard, type ShardsPlan, withRemovals } from '../../../src/storage/slots/shards-plan.ts';
 import { ShardError, type ShardStore } from '../../../src/storage/store.ts';
 import type { Cluster } from '../cluster.ts';
@@ -66,7 +66,7 @@ export class ShardChanger {
     if (!plan.shards.every((shard) => hasRoom(shards, shard.place?.name))) return;
     const stores = [...others, store];
     if (listed === undefined) await cluster.open(stores, shards, random);
-    await raiseFormat(stores);
+    await checkAllJoined(stores);
     const next = { ...plan, shards, version: plan.version + 1, movesPerSecond: random.pick([10, 1_000]) };
     await this.decide(stores, plan, withRemovals(plan, next));
     if (listed?.weight === 0 && random.fork(`plan ${next.version}`).chance(this.replacedShare))

@@ -10,7 +10,7 @@ import {
   ClusterMismatch,
   ClusterUnreachable,
   openCluster,
-  raiseFormat,
+  checkAllJoined,
 } from '../../../src/storage/slots/bootstrap.ts';
 import {
   CLUSTER_KEY,
@@ -67,7 +67,7 @@ describe('openCluster', () => {
 
   it('a new shard that was passed over is a reason to retry, not a loss of data', async () => {
     await openCluster([a], targetFor(a.name), randomHex);
-    await expect(raiseFormat([a, b])).rejects.toThrow(ShardError);
+    await expect(checkAllJoined([a, b])).rejects.toThrow(ShardError);
   });
 
   it('gives every slot one home, once', async () => {

@@ -1,6 +1,5 @@
 import { expect, it } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
-import { putTtlMarker } from '../../../src/storage/slots/longest-ttl.ts';
 import { journalKey, journalPrefix } from '../../../src/storage/slots/records.ts';
 import { alone } from '../attached-clients-rig.ts';
 
@@ -14,9 +13,9 @@ it.each([0, 1, STEP, STEP + 1, 3 * STEP, 3 * STEP + 7])(
     const journal = (term: string, first: number) =>
       Array.from({ length: entries }, (_, i) => journalKey(term, first + i));
     const keys = [
-      putTtlMarker('complete').put,
+      journalKey('complete', 0),
       ...journal('complete', 1),
-      putTtlMarker('truncated').put,
+      journalKey('truncated', 0),
       ...journal('truncated', 900),
       ...journal('unmarked', 900),
     ];

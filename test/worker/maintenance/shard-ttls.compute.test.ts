@@ -1,12 +1,11 @@
 /** How workers keep the TTL record of a shard up to date. */
 import { expect, it } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
-import { journalKey } from '../../../src/storage/slots/records.ts';
 import { classOf, keptMsMax, type TtlRecord } from '../../../src/storage/slots/longest-ttl.ts';
 import { beginCalm } from '../../sim/cluster.ts';
 import type { ModelStore } from '../../sim/world/model-store.ts';
 import { Random } from '../../../harness/random.ts';
-import { acquire, allSlots, WorkerRig, SOON_MS } from '../rig.ts';
+import { acquire, WorkerRig, SOON_MS } from '../rig.ts';
 
 const TTL_RECORD_KEY = 'holdfast/longest-ttl';
 const HOUR_MS = 3_600_000;
@@ -37,18 +36,6 @@ it('counts how long TTLs have been recorded', async () => {
   expect(recordIn(rig.store).keptMs).toBeGreaterThan(keptMs + 8 * LIMITS.ttlRecordsEveryMs);
   expect(recordIn(rig.store).keptMs).toBeLessThanOrEqual(rig.now - startedAt);
   rig.checkRun();
-});
-
-it('writes the marks by which 0.11.0 tells that a term records TTLs', async () => {
-  const { rig, workers } = await WorkerRig.resolved('a');
-  const b = rig.start('b');
-  await rig.run(SOON_MS);
-  expect(rig.store.get(journalKey(b.term, 0))).toBeDefined();
-  rig.scheduler.pause(b.domain);
-  workers[0].worker.setReachable(false);
-  await rig.run(SOON_MS);
-  const given = allSlots().map((slot) => rig.record(slot));
-  expect(given).toContainEqual(expect.objectContaining({ next: b.term, notesTtls: b.term }));
 });
 
 it('records long TTLs and lock delays, including those of claims taken over', async () => {

@@ -1,7 +1,7 @@
 /** How long a lock has been held, and its waiter has waited, as the slot's later owners report it. */
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
-import { UpgradeGate } from '../../../src/platform/upgrade-gate.ts';
+import { EffectWriter } from '../../../src/lock/journal/effects.ts';
 import { WAITERS_JSON_AT } from '../../../src/protocol/binary/response.ts';
 import { alone, claim, loseNext, release, Wait, wait } from '../attached-clients-rig.ts';
 import { allSlots, plannedWorker, type RigWorker, setLimits, SOON_MS, WorkerRig } from '../rig.ts';
@@ -95,9 +95,11 @@ it('a standby copy has the times of the journal', async () => {
   expect(await agesOf(rig)).toEqual({ heldMs: expect.toSatisfy((ms) => ms >= AGE_MS), waiters: [] });
 });
 
-it('a claim from before the final upgrade has a lower bound, which later owners keep', async () => {
+it('a claim that was stored without its time has a lower bound, which later owners keep', async () => {
   const rig = await WorkerRig.begin();
-  rig.upgrade = new UpgradeGate();
+  // Releases before 0.12.0 put no time into their entries.
+  const stamp = vi.spyOn(EffectWriter.prototype, 'stamp').mockImplementation(() => undefined);
+  onTestFinished(() => stamp.mockRestore());
   await (await join(rig, 'old')).ask(claim('old', { slot, ttlMs: TTL_MS }));
   const waiter = new Wait(rig, wait('waiter', { slot, waitMs: TTL_MS }));
   waiter.send();
@@ -106,7 +108,7 @@ it('a claim from before the final upgrade has a lower bound, which later owners 
   const a = rig.start('a');
   waiter.sendAgain();
   await agesOf(rig);
-  rig.upgrade.open();
+  stamp.mockRestore();
   await a.ask(claim('new', { slot, name: 'new', ttlMs: TTL_MS }));
   await rig.run(AGE_MS);
   await join(rig, 'b');

@@ -3,7 +3,6 @@ import { describe, expect, test, vi } from 'vitest';
 import { systemClock } from '../../../src/platform/clock.ts';
 import { Reason } from '../../../src/platform/metrics/general-path.ts';
 import type { JobsReport } from '../../../src/platform/metrics/job-samples.ts';
-import { UpgradeGate } from '../../../src/platform/upgrade-gate.ts';
 import { ShardJobRoom } from '../../../src/worker/ops/jobs/job-room.ts';
 import { alone, entries, loseNext, SLOT } from '../attached-clients-rig.ts';
 import { acquire, type RigWorker, SLOTS, WorkerRig } from '../rig.ts';
@@ -113,16 +112,6 @@ test('a success whose commit was lost is not kept in memory', async () => {
   await rig.run(2_000);
   expect((await a.ask({ kind: 'jobGet', slot: SLOT, name: 'job', limit: 1 })).detail).toContain('"running"');
   expect((await a.ask(end)).status).toBe(204);
-  rig.check();
-});
-
-test('a firing is rejected until the upgrade is final', async () => {
-  const rig = await WorkerRig.begin();
-  rig.upgrade = new UpgradeGate();
-  const a = await successor(rig, 'a');
-  expect((await a.ask(firing('mon')[0])).code).toBe('mixed_versions');
-  rig.upgrade.open();
-  expect(await fire(rig, a, firing('mon'))).toEqual(['']);
   rig.check();
 });
 

@@ -10,7 +10,6 @@ import {
   type RigWorker,
   setLimits,
   SOON_MS,
-  withoutTokenFloor,
   WorkerRig,
 } from '../rig.ts';
 import type { WorkerOp } from '../words.ts';
@@ -63,26 +62,18 @@ it('covers exactly the slots of its term, and renews their locks without a commi
   rig.checkRun();
 });
 
-/** Until the upgrade is final, slots store no losses. */
-const UPGRADES = ['final', 'not final'];
+it('remembers that locks have expired, but not for a later session with the same id', async () => {
+  const { rig, a } = await alone();
+  await renew(a);
+  await a.ask(bound(3));
+  await rig.run(TTL_MS + 4 * REQUEST_TIMEOUT_MS);
+  expect(await renew(a)).toBe('lost');
+  expect(await renew(a, 100)).not.toBe('lost');
+  expect(await renew(a)).not.toBe('lost');
+  rig.checkRun();
+});
 
-it.each(UPGRADES)(
-  'remembers that locks have expired, but not for a later session with the same id (%s)',
-  async (upgrade) => {
-    if (upgrade !== 'final') withoutTokenFloor();
-    const { rig, a } = await alone();
-    await renew(a);
-    await a.ask(bound(3));
-    await rig.run(TTL_MS + 4 * REQUEST_TIMEOUT_MS);
-    expect(await renew(a)).toBe('lost');
-    expect(await renew(a, 100)).not.toBe('lost');
-    expect(await renew(a)).not.toBe('lost');
-    rig.checkRun();
-  },
-);
-
-it.each(UPGRADES)("reports locks that have expired under the slot's previous owner (%s)", async (upgrade) => {
-  if (upgrade !== 'final') withoutTokenFloor();
+it("reports locks that have expired under the slot's previous owner", async () => {
   const { rig, workers } = await WorkerRig.resolved('a', 'b');
   const [a, b] = workers;
   const [slot] = a.served;

@@ -63,8 +63,7 @@ export class SessionRequest implements OpenRequest, SessionContext {
     this.send();
   }
 
-  /** @param forced undefined if the slots don't record forced claims yet */
-  renewed(ttlMs: number, until: number, forced: readonly number[] | undefined): void {
+  renewed(ttlMs: number, until: number, forced: readonly number[]): void {
     beginResponse(200, 0, Section.claim, ttlMs);
     this.promise(response, until, forced);
   }

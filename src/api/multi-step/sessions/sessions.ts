@@ -89,11 +89,7 @@ export class Sessions implements SessionCoordinator {
         known.counted(name, result.locks);
         const slot = slotToWiden(request, result.slots);
         if (slot >= 0) this.settings.widenings.start(name, slot);
-        return request.renewed(
-          result.slots.ttlMs,
-          result.until,
-          request.calls.slots.upgrade?.isFinal ? result.forced : undefined,
-        );
+        return request.renewed(result.slots.ttlMs, result.until, result.forced);
       }
       case 'lost':
         known.forget(name);

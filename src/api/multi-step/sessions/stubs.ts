@@ -65,8 +65,8 @@ export function renewTerms(session: SessionContext, slots: SlotList, done: (rene
   });
 }
 
-function fillRenewal(op: Op, { calls, name, receivedAt }: SessionContext, { ttlMs }: SlotList): void {
+function fillRenewal(op: Op, { name, receivedAt }: SessionContext, { ttlMs }: SlotList): void {
   name.atStub(op, Kind.stubRenew, receivedAt);
   op.ttlMs = ttlMs;
-  op.set(KindFlag.wantsForced, calls.slots.upgrade?.isFinal === true);
+  op.set(KindFlag.wantsForced);
 }

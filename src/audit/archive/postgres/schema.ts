@@ -55,7 +55,7 @@ const MIGRATIONS: readonly { readonly id: string; readonly up: string }[] = [
   { id: '3_retention', up: CREATE_RETENTION },
 ];
 
-/** Older versions read this table with node-pg-migrate, so it keeps that library's columns. */
+/** The first versions created this table with node-pg-migrate, so it has that library's columns. */
 const CREATE_MIGRATIONS = `
   CREATE TABLE ${SCHEMA}.migrations (id serial PRIMARY KEY, name varchar(255) NOT NULL, run_on timestamp NOT NULL)`;
 
@@ -82,11 +82,7 @@ export async function migrate(client: ClientBase): Promise<void> {
   for (const { id, up } of MIGRATIONS) {
     if (applied.rows.some(({ name }) => name === id)) continue;
     await client.query(up);
-    // Older versions sort by `run_on`, which they wrote in the time zone of their session.
-    await client.query(
-      `INSERT INTO ${SCHEMA}.migrations (name, run_on) SELECT $1, greatest(localtimestamp, max(run_on)) FROM ${SCHEMA}.migrations`,
-      [id],
-    );
+    await client.query(`INSERT INTO ${SCHEMA}.migrations (name, run_on) VALUES ($1, localtimestamp)`, [id]);
   }
 }
 

@@ -158,7 +158,7 @@ export class Summarizer {
     if (isNew) await this.signer.signStart(home);
     const collector = (this.collector ??= new Collector(home, record?.value ?? { positions: {} }, stage));
     const isStuck = home.engine.isShared && !access.canDeliver;
-    const next: SummaryRecord = { process, summarizer: process, isStuck, ...collector.bookmark };
+    const next: SummaryRecord = { process, isStuck, ...collector.bookmark };
     if (this.heartbeats.mustWrite(RECORD, home, record?.value, next)) {
       const written = await replaceStored(home, SUMMARY_KEY, record, next);
       if (written === undefined) return void (await this.read());

@@ -121,7 +121,7 @@ export class ListingPage {
       this.times.push([entryExpiresAt(addClaimEntry(bytes, response)), claims.promisedUntil(holder)]);
     }
     if (hasPermits) addHolderPermits(bytes, slot, row);
-    if (slot.upgrade?.isFinal) addHeld(bytes, entryAt, describeHeld(slot, oldestHolder(slot, row), now));
+    addHeld(bytes, entryAt, describeHeld(slot, oldestHolder(slot, row), now));
     if (this.query.withSessions) for (const holder of holdersOf(slot, row)) addSession(bytes, slot, holder);
     this.locks++;
   }

@@ -7,10 +7,9 @@ import type { TokenFloor } from '../../../lock/slot.ts';
 import { LIMITS } from '../../../platform/limits.ts';
 import type { WorkerWith } from '../../shard/dependencies.ts';
 
-export function clockFloor(host: WorkerWith<'clock' | 'upgrade' | 'emit'>): TokenFloor {
+export function clockFloor(host: WorkerWith<'clock' | 'emit'>): TokenFloor {
   let hasWarned = false;
   return () => {
-    if (!host.upgrade.isFinal) return undefined;
     const floor = Math.floor(host.clock.wallMs()) * 1_000;
     // Tokens can never be lowered, so a clock that would use them up is ignored.
     if (floor <= LIMITS.tokenFloorMax) return floor;

@@ -137,7 +137,6 @@ export class MoveFinisher {
       next: null,
       checkpoint,
       segments: [{ term, from: 1, to: null }],
-      notesTtls: record.ttls === undefined ? undefined : term,
     };
     const changes: Change[] = [
       { put: slotKey(slot), value: encodeRecord(created) },

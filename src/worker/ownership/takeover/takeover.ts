@@ -139,9 +139,7 @@ function sharedRecord(slot: number, record: SlotRecord, me: NewOwner): SlotRecor
   if (record.segments.length === 0 || record.next === me.term || record.owner === me.lastTerm)
     return undefined;
   const next = me.shares?.(slot) ? me.placement.ownerOf(slot) : undefined;
-  return next === undefined || next === me.term
-    ? undefined
-    : { ...record, owner: null, next, notesTtls: next };
+  return next === undefined || next === me.term ? undefined : { ...record, owner: null, next };
 }
 
 /** Takes `slots` in one transaction. Returns undefined when one of the records has changed meanwhile. */
@@ -163,7 +161,7 @@ async function takeGroup(
     let write = shared ? { after: shared, value: encodeRecord(shared) } : writes.get(record);
     if (write === undefined) {
       const segments = [...record.segments, { term: me.term, from, to: null }];
-      const after = { ...record, owner: me.term, next: null, segments, notesTtls: undefined };
+      const after = { ...record, owner: me.term, next: null, segments };
       write = { after, value: encodeRecord(after) };
       writes.set(record, write);
     }

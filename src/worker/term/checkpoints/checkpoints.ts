@@ -377,8 +377,7 @@ export class Checkpoints {
   private recordAfter(writing: Writing): SlotRecord {
     const { owned, next, position, chunks, arrives } = writing;
     const checkpoint = chunks.length === 0 ? owned.record.checkpoint : refOf(writing);
-    if (next !== undefined)
-      return { ...owned.record, owner: null, next, checkpoint, segments: [], notesTtls: next };
+    if (next !== undefined) return { ...owned.record, owner: null, next, checkpoint, segments: [] };
     // The entry of this commit may have effects that are not in the checkpoint of a slot that has just
     // arrived.
     const from = arrives ? position.seq : position.seq + 1;
@@ -439,7 +438,7 @@ function refOf({ position, chunks }: Writing): CheckpointRef {
 function movedRecordOf(writing: Writing, shard: string): MovedRecord {
   const { owned, next, chunks } = writing;
   const checkpoint = chunks.length === 0 ? null : refOf(writing);
-  return { epoch: owned.record.epoch + 1, shard, term: next!, checkpoint, pending: true, ttls: 1 };
+  return { epoch: owned.record.epoch + 1, shard, term: next!, checkpoint, pending: true };
 }
 
 function bytesOf(chunks: readonly Uint8Array[]): number {

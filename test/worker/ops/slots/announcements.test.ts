@@ -12,10 +12,11 @@ import {
   type RigWorker,
   setLimits,
   SOON_MS,
-  withoutTokenFloor,
+  FIRST_TOKEN,
+  stopWallClocks,
 } from '../../rig.ts';
 
-beforeEach(withoutTokenFloor);
+beforeEach(() => stopWallClocks());
 
 function kinds(heard: readonly SeenMessage[]): string[] {
   return heard.map(({ kind }) => kind);
@@ -59,7 +60,7 @@ describe('an op', () => {
     expect(b.responses.get(known)).toMatchObject({ status: 201 });
     expect(b.responses.has(stale)).toBe(false);
     // The op that was sent back had no effect.
-    expect(await b.ask(acquire(late, 'uuid:2'))).toMatchObject({ status: 201, fencingToken: 1 });
+    expect(await b.ask(acquire(late, 'uuid:2'))).toMatchObject({ status: 201, fencingToken: FIRST_TOKEN });
     rig.check();
   });
 
@@ -96,7 +97,7 @@ describe('an op', () => {
     const lost = came.findIndex((said) => said.kind === 'lost' && said.slots.includes(slot));
     expect(lost).toBeGreaterThanOrEqual(0);
     expect(came.findIndex(({ kind }) => kind === 'bounced')).toBeGreaterThan(lost);
-    expect(await b.ask(acquire(slot, 'uuid:1'))).toMatchObject({ status: 201, fencingToken: 1 });
+    expect(await b.ask(acquire(slot, 'uuid:1'))).toMatchObject({ status: 201, fencingToken: FIRST_TOKEN });
     rig.check();
   });
 });

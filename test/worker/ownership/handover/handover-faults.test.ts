@@ -14,10 +14,11 @@ import {
   setLimits,
   type SlotOp,
   SOON_MS,
-  withoutTokenFloor,
+  FIRST_TOKEN,
+  stopWallClocks,
 } from '../../rig.ts';
 
-beforeEach(withoutTokenFloor);
+beforeEach(() => stopWallClocks());
 
 const GIVEN = (record: SlotRecord): boolean => record.next !== null;
 
@@ -40,7 +41,7 @@ async function held(
 /** How long the holder's claim still lasts, according to the rejection that another client gets. */
 async function leftMs(worker: RigWorker, slot: number): Promise<number> {
   const said = await worker.ask(acquire(slot, 'uuid:other'));
-  expect(said).toMatchObject({ code: 'lock_held', fencingToken: 1 });
+  expect(said).toMatchObject({ code: 'lock_held', fencingToken: FIRST_TOKEN });
   return said.expiresInMs;
 }
 
@@ -88,7 +89,10 @@ describe('a handover to a term that dies', () => {
     b.killWithLease();
     await serves(rig, a, allSlots(), 2 * LIMITS.termPollMs + SOON_MS);
     for (const slot of given) expect(await leftMs(a, slot)).toBeGreaterThan(29_000);
-    expect(await a.ask(acquire(given[0], 'uuid:first'))).toMatchObject({ status: 200, fencingToken: 1 });
+    expect(await a.ask(acquire(given[0], 'uuid:first'))).toMatchObject({
+      status: 200,
+      fencingToken: FIRST_TOKEN,
+    });
     rig.check();
   });
 
@@ -210,7 +214,7 @@ describe('a lost reply', () => {
     respond();
     expect(await rig.until(() => b.served.has(slot) && a.responses.has(early), SOON_MS)).toBe(true);
     const said = a.responses.get(early)!;
-    expect(said).toMatchObject({ code: 'lock_held', fencingToken: 1 });
+    expect(said).toMatchObject({ code: 'lock_held', fencingToken: FIRST_TOKEN });
     expect(Math.abs(said.at + said.expiresInMs - (rig.now + (await leftMs(b, slot))))).toBeLessThan(100);
     rig.check();
   });
@@ -284,7 +288,7 @@ describe('a slot whose state takes several commits', () => {
     await rig.run(grantedAt + 30_000 + ttlPadMs(30_000) + 1_000 - rig.now);
     expect(await b.ask({ ...large(slot, 5), token: 'uuid:other' })).toMatchObject({
       status: 201,
-      fencingToken: 2 * CLAIMS + 1,
+      fencingToken: FIRST_TOKEN + 2 * CLAIMS,
     });
     rig.check();
   });

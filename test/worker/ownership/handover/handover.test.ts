@@ -16,10 +16,11 @@ import {
   type SlotOp,
   SLOTS,
   SOON_MS,
-  withoutTokenFloor,
+  FIRST_TOKEN,
+  stopWallClocks,
 } from '../../rig.ts';
 
-beforeEach(withoutTokenFloor);
+beforeEach(() => stopWallClocks());
 
 /** `a` serves all slots alone, with a claim of 30 s in each. */
 async function held(): Promise<{ rig: WorkerRig; a: RigWorker; grantedAt: number }> {
@@ -30,7 +31,7 @@ async function held(): Promise<{ rig: WorkerRig; a: RigWorker; grantedAt: number
   const ids = a.send(allSlots().map((slot) => acquire(slot, 'uuid:first', { owner: 'me' })));
   const grantedAt = rig.now;
   await rig.run(100);
-  for (const id of ids) expect(a.responses.get(id)).toMatchObject({ status: 201, fencingToken: 1 });
+  for (const id of ids) expect(a.responses.get(id)).toMatchObject({ status: 201, fencingToken: FIRST_TOKEN });
   return { rig, a, grantedAt };
 }
 
@@ -101,14 +102,14 @@ describe('a newcomer', () => {
     const leftMs = grantedAt + 30_000 - rig.now;
     const other = acquire(slot, 'uuid:second');
     const rejected = await b.ask(other);
-    expect(rejected).toMatchObject({ status: 409, code: 'lock_held', fencingToken: 1 });
+    expect(rejected).toMatchObject({ status: 409, code: 'lock_held', fencingToken: FIRST_TOKEN });
     expect(Math.abs(rejected.expiresInMs - leftMs)).toBeLessThan(100);
     // All clocks of the model run at the same rate. So the claim ends one safety
     // margin, one tick and two round trips after the promised time.
     await rig.run(grantedAt + 30_000 - rig.now);
     expect(await b.ask(other)).toMatchObject({ status: 409 });
     await rig.run(ttlPadMs(30_000) + 2 * LIMITS.workerTickMs + 50);
-    expect(await b.ask(other)).toMatchObject({ status: 201, fencingToken: 3 });
+    expect(await b.ask(other)).toMatchObject({ status: 201, fencingToken: FIRST_TOKEN + 2 });
     rig.check();
   });
 
@@ -169,7 +170,10 @@ describe('a newcomer', () => {
     await rig.run(LIMITS.rebalanceDelayMs + 1_000);
     for (const slot of b.served) {
       expect(await b.ask(acquire(slot, 'uuid:first'))).toMatchObject({ code: 'not_held' });
-      expect(await b.ask(acquire(slot, 'uuid:next'))).toMatchObject({ status: 201, fencingToken: 3 });
+      expect(await b.ask(acquire(slot, 'uuid:next'))).toMatchObject({
+        status: 201,
+        fencingToken: FIRST_TOKEN + 2,
+      });
     }
     rig.check();
   });

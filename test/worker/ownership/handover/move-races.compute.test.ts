@@ -13,10 +13,11 @@ import {
   SLOTS,
   SOON_MS,
   WorkerRig,
-  withoutTokenFloor,
+  FIRST_TOKEN,
+  stopWallClocks,
 } from '../../rig.ts';
 
-beforeEach(withoutTokenFloor);
+beforeEach(() => stopWallClocks());
 
 const REBALANCED_MS = LIMITS.rebalanceDelayMs + 2_000;
 /** With these limits, a slot with MANY_LOCKS needs several commits. */
@@ -58,7 +59,7 @@ async function expectAllMoved(rig: WorkerRig): Promise<void> {
   expect(allSlots().filter((slot) => rig.stores[1].get(slotKey(slot)))).toHaveLength(SLOTS);
   for (const slot of allSlots()) {
     const owner = rig.workers.find(({ served }) => served.has(slot))!;
-    expect(await owner.ask(held(slot))).toMatchObject({ status: 200, fencingToken: 1 });
+    expect(await owner.ask(held(slot))).toMatchObject({ status: 200, fencingToken: FIRST_TOKEN });
   }
   rig.check();
 }

@@ -95,7 +95,6 @@ export function submitListing(context: HttpContext, exchange: Exchange, listed: 
   if (query === undefined) return exchange.malformed();
   const scope = ListScope.of(exchange.identity, query.prefix);
   if (scope === undefined) return exchange.forbidden(exchange.identity.rejectTo('read'));
-  if (listed === 'jobs' && !context.routing.upgrade.isFinal) return exchange.fault('mixed_versions');
   new Listing(context, exchange, query, scope).start();
 }
 

@@ -3,7 +3,7 @@
  *
  *   querying ─ all have responded, or LIMITS.topWaitMs has passed ─► responded
  *
- * Processes that have not responded by then, or don't support the query, are listed as missing.
+ * Processes that have not responded by then are listed as missing.
  */
 import type { Timer } from '../../../../platform/clock.ts';
 import type { ErrorCode } from '../../../../platform/errors.ts';
