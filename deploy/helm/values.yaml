@@ -14,13 +14,16 @@ namespaceOverride: ''
 commonLabels: {}
 commonAnnotations: {}
 
-# The id of an existing cluster, in quotes. The pods then serve no other, and an install creates none.
+# The id of an existing cluster, in quotes. The pods then serve no other, and there is no init Job.
 clusterId: ''
+# Creates the cluster, once. It needs a Role for one ConfigMap. Without it, run `holdfast shards init` in a pod.
+initJob:
+  enabled: true
 # The family of the pods' primary addresses: IPv4 or IPv6. Default: the first of service.ipFamilies, or IPv4.
 ipFamily: ''
 # true leaves the user and group ids to OpenShift. auto does so if the cluster has OpenShift's API.
 openshift: auto
-# For the pods with Holdfast's image. They never call the Kubernetes API.
+# For the pods with Holdfast's image. Only the init Job calls the Kubernetes API. By default it has its own account.
 serviceAccount:
   create: false
   name: ''
@@ -44,7 +47,8 @@ keys:
 
 # TLS for clients, probes and peers.
 tls:
-  enabled: false
+  # Required: true, which is recommended, or false, which sends API keys in clear.
+  enabled: null
   # A secret of type kubernetes.io/tls.
   existingSecret: holdfast-tls
 

@@ -12,6 +12,8 @@ import { startTestEtcd } from '../../harness/servers/etcd.ts';
 export interface ApiServer {
   /** The path of a kubeconfig that knows only this server. */
   readonly kubeconfig: string;
+  readonly port: number;
+  readonly certificate: string;
   stop(): Promise<void>;
 }
 
@@ -29,11 +31,12 @@ export async function startApiServer(
   const [key, tokens, log, kubeconfig] = ['key.pem', 'tokens.csv', 'log', 'kubeconfig'].map((name) =>
     join(folder, name),
   );
+  const certificate = join(folder, 'apiserver.crt');
   const token = randomUUID();
   const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
   writeFileSync(key, privateKey.export({ type: 'sec1', format: 'pem' }));
   writeFileSync(tokens, `${token},test,test,system:masters\n`);
-  writeFileSync(kubeconfig, kubeconfigOf(port, join(folder, 'apiserver.crt'), token), { mode: 0o600 });
+  writeFileSync(kubeconfig, kubeconfigOf(port, certificate, token), { mode: 0o600 });
   const flags = {
     'etcd-servers': etcd.endpoints.join(','),
     'bind-address': '127.0.0.1',
@@ -68,7 +71,7 @@ export async function startApiServer(
     }
     await sleep(POLL_MS);
   }
-  return { kubeconfig, stop };
+  return { kubeconfig, port, certificate, stop };
 }
 
 function kubeconfigOf(port: number, certificate: string, token: string): string {

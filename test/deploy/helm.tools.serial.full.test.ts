@@ -17,6 +17,7 @@ import { VERSION } from '../../src/platform/version.ts';
 import { ROOT, temporaryFolder } from '../../harness/servers/holdfast.ts';
 import { etcdMissing } from '../servers/missing/etcd.ts';
 import { provideTool } from '../../harness/servers/programs/table.ts';
+import { rehearseInitJobs } from './init-jobs.ts';
 import { rehearseRecovery } from './recovery.ts';
 import { type ApiServer, startApiServer } from './api-server.ts';
 import { environmentOf, find, matches, podsAdmittedBy, podsOf } from './manifests.ts';
@@ -35,7 +36,8 @@ function blocksOf(title: string, language: string): string[] {
 const EXAMPLES = blocksOf('Configure', 'yaml');
 const [EXTERNAL_ETCD, ...OTHER_EXAMPLES] = EXAMPLES;
 const [GATEWAYS] = blocksOf('Gateways', 'yaml');
-const PLAIN_ETCD = 'etcd: { tls: { enabled: false } }';
+const PLAIN = '{ tls: { enabled: false }, etcd: { tls: { enabled: false } } }';
+const NO_JOB = 'initJob: { enabled: false }';
 const CLUSTER_KEY = 'a secret of the cluster';
 /** The values that the page has no example for. */
 const OTHER_VALUES = JSON.stringify({
@@ -126,10 +128,10 @@ async function manifestsFrom(command: string): Promise<any[]> {
   return parseAllDocuments(await shell(command)).flatMap((document) => document.toJS() ?? []);
 }
 
-/** Renders an upgrade, which has no Job that creates the cluster. */
+/** Renders the chart without the Job that creates the cluster. */
 function render(values: readonly string[], release = 'holdfast', chart = 'deploy/helm'): Promise<any[]> {
-  const flags = valueFlags(release === 'shop' ? values : [PLAIN_ETCD, ...values]);
-  return manifestsFrom(`helm template ${release} ${chart} --is-upgrade --kube-version 1.30.0 ${flags}`);
+  const flags = valueFlags(release === 'shop' ? values : [PLAIN, NO_JOB, ...values]);
+  return manifestsFrom(`helm template ${release} ${chart} --kube-version 1.30.0 ${flags}`);
 }
 
 /** Writes the server pod's volumes to disk, and reads its settings as Holdfast does. */
@@ -166,9 +168,7 @@ const templatesOf = (manifests: readonly any[]): any[] =>
 describe.skipIf(programs === undefined)('the chart', () => {
   it('passes the linter with every example, and has the version of the package', async () => {
     for (const values of [[], [...EXAMPLES, GATEWAYS], [OTHER_VALUES]])
-      await shell(
-        `helm lint --strict --kube-version 1.30.0 deploy/helm ${valueFlags([PLAIN_ETCD, ...values])}`,
-      );
+      await shell(`helm lint --strict --kube-version 1.30.0 deploy/helm ${valueFlags([PLAIN, ...values])}`);
     expect(parse(read('deploy/helm/Chart.yaml')).appVersion).toBe(VERSION);
   });
 
@@ -194,18 +194,20 @@ describe.skipIf(programs === undefined)('the chart', () => {
     expect(comparable(chart)).toEqual(comparable(kustomized));
   });
 
-  it("renders nothing until etcd's TLS is chosen", async () => {
-    await expect(shell('helm template deploy/helm --kube-version 1.30.0')).rejects.toMatchObject({
+  it('renders nothing until both kinds of TLS are chosen', async () => {
+    const template = 'helm template deploy/helm --kube-version 1.30.0';
+    await expect(shell(`${template} --set tls.enabled=true`)).rejects.toMatchObject({
       stderr: expect.stringMatching(/set etcd.tls.enabled.*true is recommended.*without TLS must set false/),
     });
-    await shell(`helm template deploy/helm --kube-version 1.30.0 ${valueFlags([EXTERNAL_ETCD])}`);
+    await expect(shell(`${template} --set etcd.tls.enabled=true`)).rejects.toMatchObject({
+      stderr: expect.stringMatching(/set tls.enabled.*false sends the keys in clear/),
+    });
+    await shell(`${template} --set tls.enabled=false ${valueFlags([EXTERNAL_ETCD])}`);
   });
 
-  it('creates the cluster in a Job of the install, and never in a server', async () => {
+  it('creates the cluster in a Job, and never in a server', async () => {
     const install = (...values: string[]): Promise<any[]> =>
-      manifestsFrom(
-        `helm template holdfast deploy/helm --kube-version 1.30.0 ${valueFlags([PLAIN_ETCD, ...values])}`,
-      );
+      render(['initJob: { enabled: true }', ...values]);
     const jobsIn = (manifests: any[]): any[] => manifests.filter(({ kind }) => kind === 'Job');
     const manifests = await install();
     const [job] = jobsIn(manifests);
@@ -213,13 +215,11 @@ describe.skipIf(programs === undefined)('the chart', () => {
     const policy = find(manifests, 'NetworkPolicy', 'holdfast-etcd-s0');
     expect(podsAdmittedBy(policy, [{ ...job, kind: 'Deployment' }], 'client')).toEqual([job.metadata.name]);
     expect(await install()).toEqual(manifests);
-    expect(jobsIn(await install('image: { tag: next }'))[0].metadata.name).not.toBe(job.metadata.name);
-    for (const later of [
-      render([]),
-      install("clusterId: '5f0c2a9e41d7b386'"),
-      install('restore: { enabled: true }'),
-    ])
-      expect(jobsIn(await later)).toEqual([]);
+    const own = await install('serviceAccount: { name: mine }');
+    expect(find(own, 'RoleBinding', 'holdfast-init').subjects).toMatchObject([{ name: 'mine' }]);
+    expect(jobsIn(own)[0].spec.template.spec.serviceAccountName).toBe('mine');
+    for (const without of [NO_JOB, "clusterId: '5f0c2a9e41d7b386'", 'restore: { enabled: true }'])
+      expect(jobsIn(await install(without))).toEqual([]);
   });
 
   it('turns the examples into settings that Holdfast accepts', async () => {
@@ -405,9 +405,9 @@ describe.skipIf(programs === undefined)('the chart', () => {
         openshift: { enabled: true },
         other: 1,
       },
-      a: parse(PLAIN_ETCD),
+      a: parse(PLAIN),
       b: {
-        ...parse(PLAIN_ETCD),
+        ...parse(PLAIN),
         nameOverride: 'b',
         commonLabels: { 'app.kubernetes.io/name': 'shop' },
         backup: { enabled: true },
@@ -435,7 +435,7 @@ describe.skipIf(programs === undefined)('the chart', () => {
     '--set=podSecurityContext.{runAsUser,runAsGroup,fsGroup}=null',
   ])('leaves the ids to the cluster with %s', async (flags) => {
     const manifests = await manifestsFrom(
-      `helm template deploy/helm --kube-version 1.30.0 ${valueFlags([PLAIN_ETCD, ...OTHER_EXAMPLES])} ${flags}`,
+      `helm template deploy/helm --kube-version 1.30.0 ${valueFlags([PLAIN, ...OTHER_EXAMPLES])} ${flags}`,
     );
     expect(templatesOf(manifests).map(({ spec }) => Object.keys(spec.securityContext).join())).toEqual(
       Array(5).fill('runAsNonRoot,seccompProfile'),
@@ -600,17 +600,18 @@ describe.skipIf(programs === undefined || etcdMissing)('a real kube-apiserver', 
 
   it('accepts the pods of a restore', async () => {
     await shell(
-      'helm install third deploy/helm --namespace holdfast --set restore.enabled=true,etcd.tls.enabled=true',
+      'helm install third deploy/helm --namespace holdfast --set restore.enabled=true,tls.enabled=true,etcd.tls.enabled=true',
     );
     expect(namesOf(await stored('pods'))).toEqual(['third-holdfast-restore']);
   });
 
   it('accepts a second release with the remaining values', async () => {
-    await shell(
-      `helm install second deploy/helm --namespace holdfast ${valueFlags([PLAIN_ETCD, OTHER_VALUES])}`,
-    );
+    await shell(`helm install second deploy/helm --namespace holdfast ${valueFlags([PLAIN, OTHER_VALUES])}`);
     expect(find(await stored('services'), 'Service', 'second-holdfast').spec.type).toBe('LoadBalancer');
   });
+
+  it('has a Job that creates one cluster, whatever is installed, corrected, synced or rolled back', () =>
+    rehearseInitJobs(shell, server!, dirname(write('', 'init/log')), valueFlags([PLAIN])));
 
   it('accepts the kustomize variant', async () => {
     await shell(`helm uninstall holdfast --namespace holdfast\n${blocksOf('Kustomize', 'sh').join('')}`);

@@ -218,6 +218,13 @@ async function restore(pods: LocalPods, backup: string): Promise<void> {
   for (const pod of MEMBERS) send(pod, snapshot);
   await started;
   expect(has('data/replaced/member')).toBe(true);
+  // A second restore keeps what the first has replaced.
+  writeFileSync(join(pods.folder, MEMBERS[0], 'data/replaced/original'), '');
+  await pods.kill(MEMBERS);
+  const restarted = Promise.all(MEMBERS.map((pod) => pods.startMember(pod)));
+  for (const pod of MEMBERS) send(pod, snapshot);
+  await restarted;
+  expect(has('data/replaced/original')).toBe(true);
   const [container] = find(pods.manifests, 'Pod', 'holdfast-restore').spec.containers;
   const command = ['holdfast', 'shards', 'restore', backup, '--accept-two-holders'];
   expect(await pods.run('backup', { ...container, command })).toMatch(/^0 /);

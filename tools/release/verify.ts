@@ -58,7 +58,13 @@ export async function verifyJars(folder: string, out: string, url: string): Prom
 
 /** Only renders the chart, because its pods need a cluster and an image. */
 export async function verifyChart(folder: string, out: string, helm: string): Promise<void> {
-  const chart = [join(out, FILES.chart), '--kube-version', '1.30.0', '--set', 'etcd.tls.enabled=true'];
+  const chart = [
+    join(out, FILES.chart),
+    '--kube-version',
+    '1.30.0',
+    '--set',
+    'tls.enabled=true,etcd.tls.enabled=true',
+  ];
   await run(folder, helm, 'lint', '--strict', ...chart);
   const manifests = await run(folder, helm, 'template', ...chart);
   ok(manifests.includes(`/holdfast:${VERSION}\n`), `the chart does not use the image of ${VERSION}`);

@@ -37,8 +37,10 @@ while true; do
   rm -f /snapshot/db
 done
 if [ -d /data/etcd/member/wal ]; then
-  rm -rf /data/replaced
-  mv /data/etcd /data/replaced
+  # After an earlier restore, `replaced` may have the only copy of the original data.
+  kept=/data/replaced
+  [ ! -e "$kept" ] || kept=$kept.$(date -u +%Y%m%dT%H%M%SZ)
+  mv /data/etcd "$kept"
 fi
 rm -rf /data/etcd
 {{- end -}}

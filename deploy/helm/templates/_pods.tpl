@@ -127,7 +127,7 @@ Arguments: root context, the pod's app.kubernetes.io/name, container.
 
 {{/* Not empty if the release has the Job of init.yaml. */}}
 {{- define "holdfast.createsCluster" -}}
-{{- if and .Release.IsInstall (not .Values.clusterId) (not (.Values.restore).enabled) }}true{{ end -}}
+{{- if and (ne (toString (.Values.initJob).enabled) "false") (not .Values.clusterId) (not (.Values.restore).enabled) }}true{{ end -}}
 {{- end -}}
 
 {{/* Connects a pod to Kafka. Arguments: root context, pod spec. */}}

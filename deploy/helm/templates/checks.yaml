@@ -6,6 +6,9 @@
 {{- if and .etcd.enabled (not (kindIs "bool" (.etcd.tls).enabled)) -}}
   {{- fail "set etcd.tls.enabled, because access to etcd controls every lock. true is recommended: it turns on mutual TLS, with a certificate that you create as docs/operating/kubernetes.md shows. An existing installation without TLS must set false, because changing it takes a restore" -}}
 {{- end -}}
+{{- if not (kindIs "bool" (.tls).enabled) -}}
+  {{- fail "set tls.enabled, because clients send their API keys with every request. true is recommended, with a certificate as docs/operating/kubernetes.md shows. false sends the keys in clear, as an existing installation without TLS does" -}}
+{{- end -}}
 {{- $names := list -}}
 {{- range .externalEtcd.shards -}}
   {{- if has .name $names }}{{ fail (printf "externalEtcd.shards lists %s twice" .name) }}{{ end -}}

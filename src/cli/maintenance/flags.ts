@@ -8,12 +8,19 @@ import type { InitFlags } from './init.ts';
 import type { RestoreFlags } from './restore/restore.ts';
 import type { MaintenanceFlags } from './targets.ts';
 
+const SERVICE_ACCOUNT = '/var/run/secrets/kubernetes.io/serviceaccount';
+
 export function addMaintenance(shards: Command): void {
   shards
     .command('init')
     .description('create the cluster on empty etcd shards, for servers that have --join-only')
     .option('--shards <file>', 'the shards file (HOLDFAST_SHARDS)')
     .option('--region <name>', 'with places, a region of the places to create (HOLDFAST_REGION)')
+    .option(
+      '--config-map <name>',
+      'in a pod: record the cluster in this ConfigMap, and create none if it exists',
+    )
+    .option('--service-account <folder>', "the pod's credentials for --config-map", SERVICE_ACCOUNT)
     .option('--config <file>', 'settings file of holdfast serve (HOLDFAST_CONFIG)')
     .option('--json', 'print results and errors as JSON')
     .allowExcessArguments(false)

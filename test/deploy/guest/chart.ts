@@ -59,7 +59,10 @@ export class Chart {
     const { shell, valuesFile } = this;
     [this.apiKey] = /hf_\S+/.exec(await shell(`ln -s '${ROOT}/dist' dist\n${PREPARE}`))!;
     const { image, etcd } = parse(readFileSync(valuesFile, 'utf8'));
-    writeFileSync(valuesFile, stringify({ ...SMALL, image, etcd: { ...etcd, ...etcdValues }, ...values }));
+    writeFileSync(
+      valuesFile,
+      stringify({ ...SMALL, image, tls: { enabled: false }, etcd: { ...etcd, ...etcdValues }, ...values }),
+    );
     // An emulated clock lags, so the new certificates would not be valid yet.
     await this.guest.run(`date --set @${Math.ceil(Date.now() / 1_000)}`);
     await shell(INSTALL);
