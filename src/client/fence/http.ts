@@ -57,7 +57,11 @@ interface Running {
   end(): void;
 }
 
-/** Calls `next` for requests whose token is the highest so far, and rejects all others. */
+/**
+ * Calls `next` for requests whose token is the highest so far, and rejects all others. It is only for a resource
+ * that one process serves, whatever the store: it can't wait for a handler in another process. Otherwise let the
+ * database check the token, as `fencedUpdate` does.
+ */
 export function fenceRequests<Request extends FencedRequest>(
   options: FenceOptions<Request>,
 ): (request: Request, reply: Reply, next: () => void) => void {

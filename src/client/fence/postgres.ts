@@ -17,7 +17,7 @@ export const POSTGRES_FENCE_TABLE =
 const RAISE = `INSERT INTO holdfast_fence AS seen VALUES ($1, $2)
   ON CONFLICT (resource) DO UPDATE SET token = greatest(seen.token, excluded.token) RETURNING token`;
 
-/** Keeps the highest tokens in the table, for the HTTP middleware of several processes. */
+/** Keeps the highest tokens of `fenceRequests` through a restart. It does not make several processes safe. */
 export class PostgresTokens implements TokenStore {
   readonly #client: PostgresClient;
 
@@ -51,11 +51,8 @@ export async function fenceTransaction(
 
 type Columns = Readonly<Record<string, unknown>>;
 
-// `pg` gives rows the same type, so that callers can use their columns without a cast.
-// oxlint-disable-next-line typescript/no-explicit-any
-type AnyRow = Record<string, any>;
-
-export interface FencedUpdate<Row = AnyRow> {
+/** The row's columns are `unknown` by default, because `pg` returns `bigint` and `numeric` as strings. */
+export interface FencedUpdate<Row = Columns> {
   /** `orders`, or `['shop', 'orders']` with its schema. */
   readonly table: string | readonly string[];
   /** Columns and values that identify one row. */
@@ -74,7 +71,7 @@ export interface FencedUpdate<Row = AnyRow> {
  * Updates one row unless it has seen a higher token. Returns false if there is no such row. Rejects
  * with StaleTokenError for a stale writer.
  */
-export async function fencedUpdate<Row = AnyRow>(
+export async function fencedUpdate<Row = Columns>(
   client: PostgresClient,
   update: FencedUpdate<Row>,
 ): Promise<boolean> {
@@ -126,7 +123,10 @@ async function write(
   );
   if (rows.length === 0) return [];
   const highest = Number((rows[0] as { token: unknown }).token);
-  throw new StaleTokenError(`${table} ${JSON.stringify(where)}`, fencingToken, highest);
+  const shown = JSON.stringify(where, (_, value: unknown) =>
+    typeof value === 'bigint' ? String(value) : value,
+  );
+  throw new StaleTokenError(`${table} ${shown}`, fencingToken, highest);
 }
 
 function quote(name: string): string {

@@ -53,7 +53,7 @@ export async function fencedCommand(
   return (replies.length > 1 ? merge(replies) : replies[0]) ?? null;
 }
 
-/** Keeps the highest tokens in Redis, for the HTTP middleware of several processes. */
+/** Keeps the highest tokens of `fenceRequests` through a restart. It does not make several processes safe. */
 export class RedisTokens implements TokenStore {
   readonly #client: RedisClient;
   readonly #prefix: string;

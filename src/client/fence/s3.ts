@@ -51,10 +51,6 @@ interface S3Body {
 
 type Document = Readonly<Record<string, unknown>>;
 
-// The type that `JSON.parse` returns, so that callers can use their fields without a cast.
-// oxlint-disable-next-line typescript/no-explicit-any
-type AnyDocument = Record<string, any>;
-
 const METADATA = 'holdfast-fencing-token';
 /** Each try after the first means that another writer was faster. */
 const TRIES_MAX = 20;
@@ -67,7 +63,7 @@ const CHANGED = new Set([412, 409]);
  * `change` is called once, when earlier holders can no longer write, and gets `{}` for a new object.
  * Rejects with StaleTokenError for a late writer. All writers of the object must use this function.
  */
-export function fencedPut<Stored = AnyDocument>(
+export function fencedPut<Stored = Document>(
   client: S3Client & S3Reader,
   object: S3Object,
   fencingToken: number,
@@ -136,10 +132,21 @@ async function put(
 async function versionOf(client: S3Reader, object: S3Object): Promise<Version> {
   const head = await unlessMissing(client.getObject(object));
   if (head === undefined) return { head, document: {} };
-  const stored: unknown = JSON.parse(await head.Body!.transformToString());
+  const text = await head.Body!.transformToString();
+  const stored: unknown = JSON.parse(text);
+  checkIntegers(text, object);
   if (!isDocument(stored)) throw new TypeError(`${object.Bucket}/${object.Key} is not a JSON object`);
   const { fencingToken: _token, ...document } = stored;
   return { head, document };
+}
+
+/** Another language may have written a 64-bit id, which would be written back rounded. */
+function checkIntegers(json: string, { Bucket, Key }: S3Object): void {
+  const withoutStrings = json.replaceAll(/\\./g, '').replaceAll(/"[^"]*"/g, '');
+  for (const number of withoutStrings.match(/[-+.\deE]+/g) ?? []) {
+    if (/^-?\d{16,}$/.test(number) && String(Number(number)) !== number)
+      throw new RangeError(`${Bucket}/${Key} has the integer ${number}, which JavaScript would round`);
+  }
 }
 
 function isDocument(value: unknown): value is Document {

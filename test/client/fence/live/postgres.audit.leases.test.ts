@@ -1,6 +1,9 @@
 /** A holder that lost its lock writes late to a real PostgreSQL. */
+import { once } from 'node:events';
+import type { AddressInfo } from 'node:net';
+import express from 'express';
 import { Client } from 'pg';
-import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
+import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest';
 import type { PostgresServer } from '../../../../src/cli/dev/servers/postgres.ts';
 import {
   fencedUpdate,
@@ -12,7 +15,7 @@ import {
 import { temporaryFolder } from '../../../../harness/servers/holdfast.ts';
 import { postgresMissing } from '../../../servers/missing/postgres.ts';
 import { startPostgres } from '../../../../harness/servers/postgres.ts';
-import { NEW_TOKEN, OLD_TOKEN, raceDeposits, STALE } from '../deposits.ts';
+import { NEW_TOKEN, OLD_TOKEN, printed, raceDeposits, runPrinted, STALE } from '../deposits.ts';
 
 let folder: Awaited<ReturnType<typeof temporaryFolder>>;
 let server: PostgresServer | undefined;
@@ -163,4 +166,95 @@ test('neighbouring tokens of 16 digits, as after a restore, are told apart', asy
     await expect(fence(highestToken - 1)).rejects.toMatchObject({ highestToken });
   }
   await holder.query('ROLLBACK');
+});
+
+async function createAccounts(type: string, balance: string): Promise<void> {
+  await holder.query(`DROP TABLE IF EXISTS accounts;
+    CREATE TABLE accounts (id bigint PRIMARY KEY, balance ${type}, fencing_token bigint);
+    INSERT INTO accounts VALUES (7, ${balance})`);
+}
+
+const balance = async (): Promise<string> =>
+  (await holder.query('SELECT balance::text FROM accounts')).rows[0].balance;
+
+test.for([
+  ['int', '100', '125'],
+  ['bigint', '9007199254740993', '9007199254741018'],
+  ['numeric(12,2)', '100.07', '125.07'],
+  ['numeric', '0.000000000000000001', '25.000000000000000001'],
+])("the guide's deposit is exact on a column of %s", async ([type, before, after]) => {
+  await createAccounts(type, before);
+  await runPrinted(printed('PostgreSQL')[0], { client: holder, lock: { fencingToken: NEW_TOKEN } });
+  expect(await balance()).toBe(after);
+});
+
+test('arithmetic on a column does not compile, and a bigint key gets its StaleTokenError', async () => {
+  await createAccounts('bigint', '100');
+  const row = { table: 'accounts', where: { id: 7n } };
+  await fencedUpdate(holder, { ...row, set: {}, fencingToken: NEW_TOKEN });
+  const deposit = fencedUpdate(late, {
+    ...row,
+    // @ts-expect-error -- the column may be a string
+    set: (account) => ({ balance: account.balance + 25 }),
+    fencingToken: OLD_TOKEN,
+  });
+  await expect(deposit).rejects.toMatchObject(STALE);
+});
+
+test("the guide's HTTP service loses no deposit in two processes", async () => {
+  await createAccounts('bigint', '100');
+  const [writer, service] = printed('HTTP');
+  const start = async (pool: Client): Promise<string> => {
+    const app = express();
+    await runPrinted(service, { app, express, pool });
+    const listener = app.listen(0, '127.0.0.1');
+    onTestFinished(() => listener.close().closeAllConnections());
+    await once(listener, 'listening');
+    return `127.0.0.1:${(listener.address() as AddressInfo).port}`;
+  };
+  const hosts = { [OLD_TOKEN]: await start(late), [NEW_TOKEN]: await start(holder) };
+  const result = await raceDeposits((fencingToken, stall) =>
+    runPrinted(writer.replace('accounts.internal', hosts[fencingToken]), {
+      lock: { fencingToken },
+      fetch: async (url: string, init: RequestInit) => {
+        if (init.method === 'PUT') await stall(0);
+        return fetch(url, init);
+      },
+    }),
+  );
+  expect([String(result), await balance()]).toEqual([expect.stringContaining('is stale'), '125']);
+});
+
+/** The guide's statements. Resolves with whether the change was written. */
+async function depositInSql(client: Client, token: number, change: (balance: number) => Promise<number>) {
+  const [store, read, update] = printed('SQL in any language')[0].split(';');
+  const run = (sql: string, values: Record<string, number> = {}) =>
+    client.query(sql.replaceAll(/:(\w+)/g, (_, name) => String({ id: 7, token, ...values }[name as 'id'])));
+  await run(store);
+  const [row] = (await run(read)).rows;
+  return (
+    row !== undefined && (await run(update, { balance: await change(Number(row.balance)) })).rowCount === 1
+  );
+}
+
+test("the guide's SQL accepts a row without a token, and rejects the late writer", async () => {
+  await createAccounts('bigint', '100');
+  const result = await raceDeposits((token, change) =>
+    depositInSql(token === OLD_TOKEN ? late : holder, token, change),
+  );
+  expect([result, await balance()]).toEqual([false, '125']);
+});
+
+test('under REPEATABLE READ, the next holder fails after the commit of an old transaction, and can retry', async () => {
+  await createAccounts('bigint', '100');
+  const add = (amount: number) => async (before: number) => before + amount;
+  await late.query('BEGIN');
+  await depositInSql(late, OLD_TOKEN, add(10));
+  await holder.query('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1');
+  const failed = expect(depositInSql(holder, NEW_TOKEN, add(25))).rejects.toMatchObject({ code: '40001' });
+  await late.query('COMMIT');
+  await failed;
+  await holder.query('ROLLBACK');
+  await depositInSql(holder, NEW_TOKEN, add(25));
+  expect(await balance()).toBe('135');
 });

@@ -6,7 +6,7 @@ import { fencedCommand, RedisTokens } from '../../../../src/client/fence/index.t
 import { temporaryFolder } from '../../../../harness/servers/holdfast.ts';
 import { redisMissing } from '../../../servers/missing/redis.ts';
 import { startRedis } from '../../../../harness/servers/redis.ts';
-import { NEW_TOKEN, raceDeposits, STALE } from '../deposits.ts';
+import { NEW_TOKEN, printed, raceDeposits, runPrinted, STALE } from '../deposits.ts';
 
 let folder: Awaited<ReturnType<typeof temporaryFolder>>;
 let server: RedisServer | undefined;
@@ -146,4 +146,13 @@ test('neighbouring tokens of 16 digits, as after a restore, are told apart', asy
   await write(highestToken - 1);
   await write(highestToken);
   await expect(write(highestToken - 1)).rejects.toMatchObject({ highestToken });
+});
+
+test.for([
+  [undefined, '25'],
+  ['9007199254740993', '9007199254741018'],
+])("the guide's deposit on %s is exact", async ([before, after]) => {
+  if (before !== undefined) await redis.set('account-7', before);
+  await runPrinted(printed('Redis')[0], { redis, lock: { fencingToken: NEW_TOKEN } });
+  expect(await redis.get('account-7')).toBe(after);
 });

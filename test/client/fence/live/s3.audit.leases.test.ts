@@ -6,7 +6,7 @@ import { fencedPut, type S3Client, type S3Reader } from '../../../../src/client/
 import { temporaryFolder } from '../../../../harness/servers/holdfast.ts';
 import { startIfInstalled } from '../../../../harness/servers/installed.ts';
 import { startS3, type S3Server } from '../../../../harness/servers/s3.ts';
-import { NEW_TOKEN, raceDeposits, STALE } from '../deposits.ts';
+import { NEW_TOKEN, printed, raceDeposits, runPrinted, STALE } from '../deposits.ts';
 
 const ACCOUNT = { Bucket: 'accounts', Key: 'account 1.json' };
 let folder: Awaited<ReturnType<typeof temporaryFolder>>;
@@ -143,4 +143,18 @@ test('other errors of S3 reach the caller', async () => {
   const nowhere = { Bucket: 'nowhere', Key: 'x' };
   await expect(fencedPut(s3, nowhere, 1, {})).rejects.toMatchObject({ name: 'NoSuchBucket' });
   await expect(fencedPut(s3, ACCOUNT, 0, {})).rejects.toThrow(RangeError);
+});
+
+test("the guide's deposit adds to a number or a string, and rounds no other field", async () => {
+  const code = printed('S3')[0].replace('account-7.json', ACCOUNT.Key);
+  const depositOn = async (Body: string): Promise<void> => {
+    await s3.putObject({ ...ACCOUNT, Body });
+    await runPrinted(code, { s3, lock: { fencingToken: NEW_TOKEN } });
+  };
+  for (const balance of ['100', '"100.00"']) {
+    await depositOn(`{"balance":${balance},"note":"\\"9007199254740993"}`);
+    expect(await account()).toEqual({ balance: 125, note: '"9007199254740993', fencingToken: NEW_TOKEN });
+  }
+  await expect(depositOn('{"id":9007199254740993}')).rejects.toThrow('would round');
+  expect(await (await s3.getObject(ACCOUNT)).Body!.transformToString()).toBe('{"id":9007199254740993}');
 });
