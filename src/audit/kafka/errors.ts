@@ -80,7 +80,9 @@ function adviceFor(error: unknown, { topic, group }: KafkaUse): string | undefin
   if (has('CLUSTER_AUTHORIZATION_FAILED'))
     return `the permission Write on the topic ${topic} is missing, or before Kafka 2.8 IdempotentWrite on the cluster`;
   if (isTooLarge(error)) return `a single message exceeds max.message.bytes of the topic ${topic}: raise it`;
-  if (has('POLICY_VIOLATION') || has('INVALID_CONFIG') || has('INVALID_REPLICATION_FACTOR'))
+  if (has('INVALID_REPLICATION_FACTOR'))
+    return `the topic ${topic} needs more replicas than brokers are running: start the others, or create it yourself`;
+  if (has('POLICY_VIOLATION') || has('INVALID_CONFIG'))
     return `the brokers reject the recommended settings of the topic ${topic}: create it yourself`;
   if (has('NOT_ENOUGH_REPLICAS'))
     return `the topic ${topic} has fewer replicas in sync than min.insync.replicas`;

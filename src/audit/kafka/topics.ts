@@ -9,6 +9,8 @@ import { errorsIn, isUnknownTopic, noResponseWithin } from './errors.ts';
 const PARTITIONS = 6;
 const REPLICAS = 3;
 const IN_SYNC_MIN = 2;
+/** As the number of replicas, this selects default.replication.factor. */
+const BROKERS_DEFAULT = -1;
 
 interface TopicLayout {
   readonly partitions: number;
@@ -16,14 +18,13 @@ interface TopicLayout {
   readonly configs: { name: string; value: string }[];
 }
 
+/** Fewer running brokers may be the whole cluster or only its start, so the brokers' own defaults decide then. */
 export function topicLayout(brokers: number): TopicLayout {
-  const replicas = Math.min(REPLICAS, brokers);
-  const configs = [
-    { name: 'min.insync.replicas', value: String(Math.min(IN_SYNC_MIN, replicas)) },
-    // Otherwise a sender with a wrong clock could make Kafka delete events at once.
-    { name: 'message.timestamp.type', value: 'LogAppendTime' },
-  ];
-  return { partitions: PARTITIONS, replicas, configs };
+  // Otherwise a sender with a wrong clock could make Kafka delete events at once.
+  const configs = [{ name: 'message.timestamp.type', value: 'LogAppendTime' }];
+  if (brokers < REPLICAS) return { partitions: PARTITIONS, replicas: BROKERS_DEFAULT, configs };
+  configs.push({ name: 'min.insync.replicas', value: String(IN_SYNC_MIN) });
+  return { partitions: PARTITIONS, replicas: REPLICAS, configs };
 }
 
 /** @throws the library's errors, as for a missing permission */
@@ -35,10 +36,11 @@ export async function ensureTopic(connection: BaseOptions, topic: string, report
       // Any other error also shows in the caller's own requests, which know whether to retry.
       if (!(await admin.metadata({ topics: [topic] }).then(() => false, isUnknownTopic))) return;
       const layout = topicLayout((await admin.metadata({ topics: [] })).brokers.size);
-      await admin.createTopics({ topics: [topic], ...layout });
-      const { partitions, replicas } = layout;
+      const [{ partitions, replicas }] = await admin.createTopics({ topics: [topic], ...layout });
       const message =
-        replicas < REPLICAS ? 'created a topic with few replicas, for lack of brokers' : 'created a topic';
+        replicas < REPLICAS
+          ? "created a topic with few replicas, by the brokers' default"
+          : 'created a topic';
       report?.(replicas < REPLICAS ? 'warn' : 'info', message, { topic, partitions, replicas });
     });
   } catch (error) {

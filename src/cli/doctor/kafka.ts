@@ -165,7 +165,9 @@ async function checkCreation(
     return check.fail('does not exist, and the permission Create is missing', 'create the topic');
   // With ZooKeeper, only the controller validates a topic.
   if (errorCode === 0 || errorCode === NOT_CONTROLLER)
-    return check.ok(`does not exist yet; the first use creates it; replicas: ${replicas}`);
+    return check.ok(
+      `does not exist yet; the first use creates it; replicas: ${replicas > 0 ? replicas : "the brokers' default"}`,
+    );
   return check.fail(`does not exist, and can't be created: ${errorMessage ?? errorCode}`, 'create the topic');
 }
 
