@@ -5,7 +5,7 @@ import { absolutePath } from '../../platform/config/path.ts';
 import { ConfigError, shown } from '../../platform/config/error.ts';
 import { LOG_LEVELS } from '../../platform/config/log-level.ts';
 import { BROKERS, parseBrokers } from '../../platform/config/kafka.ts';
-import { checkPostgresUrl, POSTGRES_URL } from '../../platform/config/urls/postgres-url.ts';
+import { checkPostgresFlag, checkPostgresUrl } from '../../platform/config/urls/postgres-url.ts';
 import { parseS3Location, S3_URL, type S3Location } from '../../platform/config/urls/s3-url.ts';
 import { environmentName } from '../../platform/config/settings.ts';
 import { respond, clientCommand } from '../client/program.ts';
@@ -139,7 +139,8 @@ function archiveOf({ postgres, cluster }: ArchiveFlags): string | undefined {
 }
 
 function postgresUrlOf(flag: string | true | undefined): string {
-  return checkPostgresUrl(typeof flag === 'string' ? flag : (variable('postgres') ?? ''), '--postgres');
+  if (typeof flag === 'string') return checkPostgresFlag(flag);
+  return checkPostgresUrl(variable('postgres') ?? '', '--postgres');
 }
 
 interface StoreOptions {
@@ -232,7 +233,7 @@ function withStores(command: Command): Command {
   return command
     .option(
       '--postgres <url>',
-      `${POSTGRES_URL}; prefer ${environmentName('postgres')}, because other users can see flags`,
+      `postgres://user@host:port/database; with a password, use ${environmentName('postgres')}`,
     )
     .option('--s3 <url>', `archive: ${S3_URL} (${environmentName('s3')})`, variable('s3'))
     .option(

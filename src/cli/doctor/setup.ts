@@ -11,7 +11,7 @@ import {
   type Settings,
 } from '../../platform/config/settings.ts';
 import { parseAddress } from '../../platform/config/urls/address.ts';
-import { checkPostgresUrl } from '../../platform/config/urls/postgres-url.ts';
+import { checkPostgresFlag, checkPostgresUrl } from '../../platform/config/urls/postgres-url.ts';
 import { parseS3Location, type S3Location } from '../../platform/config/urls/s3-url.ts';
 import { Check, type Finding } from '../../platform/finding.ts';
 
@@ -60,7 +60,8 @@ export function readSetup(flags: Flags): { setup: Setup | undefined; findings: F
   const given = (name: string): string | undefined =>
     (flags[name] as string | undefined) ?? (process.env[environmentName(name)] || undefined);
   const [url, bucket, metrics] = ['postgres', 's3', 'metrics'].map(given);
-  const postgres = url === undefined ? undefined : attempt(() => checkPostgresUrl(url, '--postgres'));
+  const checkUrl = flags['postgres'] === undefined ? checkPostgresUrl : checkPostgresFlag;
+  const postgres = url === undefined ? undefined : attempt(() => checkUrl(url, '--postgres'));
   const s3 =
     bucket === undefined
       ? undefined

@@ -1,12 +1,18 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { ConfigError } from '../../../src/platform/config/error.ts';
-import { checkPostgresUrl } from '../../../src/platform/config/urls/postgres-url.ts';
+import { checkPostgresFlag, checkPostgresUrl } from '../../../src/platform/config/urls/postgres-url.ts';
 import { parseS3Location } from '../../../src/platform/config/urls/s3-url.ts';
 
 it('accepts a PostgreSQL URL unchanged', () => {
   for (const url of ['postgres://u:p@db:5432/audit', 'postgresql://db/audit?sslmode=require'])
     expect(checkPostgresUrl(url, '--postgres')).toBe(url);
+});
+
+it('rejects a password in the flag, where other users can see it', () => {
+  for (const url of ['postgres://u:sesame@db/audit', 'postgres://u@db/audit?password=sesame'])
+    expect(() => checkPostgresFlag(url)).toThrow(/^(?!.*sesame).*Set HOLDFAST_POSTGRES/);
+  expect(checkPostgresFlag('postgres://u@db/audit')).toBe('postgres://u@db/audit');
 });
 
 it('rejects other addresses, and never shows a password', () => {

@@ -11,3 +11,12 @@ export function checkPostgresUrl(text: string, setting: string): string {
   const seen = url === undefined ? 'not a URL' : `"${withoutPassword(`${url.protocol}//${url.host}`)}…"`;
   throw new ConfigError(`${setting} is ${seen}; allowed: ${POSTGRES_URL}`);
 }
+
+/** Like `checkPostgresUrl`, for the value of the flag `--postgres`. @throws ConfigError also for a password */
+export function checkPostgresFlag(text: string): string {
+  const { password, searchParams } = new URL(checkPostgresUrl(text, '--postgres'));
+  if (password === '' && !searchParams.has('password')) return text;
+  throw new ConfigError(
+    '--postgres has a password, which other users can see in a flag. Set HOLDFAST_POSTGRES instead',
+  );
+}
