@@ -13,6 +13,7 @@ interface NginxOptions {
   readonly folder: string;
   /** The ports of the processes. */
   readonly ports: readonly number[];
+  /** '' leaves the file's checks as they are. By default, nginx accepts any process, also an embedded one. */
   readonly clusterId?: string;
   /** Uses the common `proxy_pass` with a path, which decodes %2F and merges slashes. */
   readonly changesPaths?: boolean;
@@ -48,10 +49,11 @@ export async function startNginx(options: NginxOptions): Promise<Nginx> {
   return { url: `http://127.0.0.1:${port}${NGINX_PREFIX}`, port, stop: () => server.kill() };
 }
 
-async function suppliedConfig(port: number, { ports, clusterId = '' }: NginxOptions): Promise<string> {
+async function suppliedConfig(port: number, { ports, clusterId }: NginxOptions): Promise<string> {
   return (await readFile(join(ROOT, 'deploy/nginx/nginx.conf'), 'utf8'))
     .replace('listen 127.0.0.1:7420', `listen 127.0.0.1:${port}`)
-    .replace('"" "";', `"" "${clusterId}";`)
+    .replace('"" "";', `"" "${clusterId ?? ''}";`)
+    .replace('"" etcd;', (line) => (clusterId === undefined ? '' : line))
     .replaceAll(/(?: +server 127\.0\.0\.1:\d+(.*\n))+/g, (_, rest: string) =>
       ports.map((one) => `server 127.0.0.1:${one}${rest}`).join(''),
     );

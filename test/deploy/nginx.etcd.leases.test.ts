@@ -142,6 +142,11 @@ describe.skipIf(nginxMissing)('nginx', () => {
     expect(await rejection.json()).toMatchObject({ code: 'wrong_cluster' });
     expect(await handshake(`${wrong}/v1/ws`)).toContain('421');
 
+    // Without an id, a server that has only embedded shards is taken for a stray one.
+    const unset = await nginxFor([server]);
+    expect(await (await acquire(unset)).json()).toMatchObject({ code: 'wrong_cluster' });
+    expect(await handshake(`${unset}/v1/ws`)).toContain('421');
+
     const right = await nginxFor([server], rejection.headers.get('holdfast-cluster')!);
     expect((await acquire(right)).status).toBe(201);
     expect(await handshake(`${right}/v1/ws`)).toBe('open');

@@ -52,6 +52,10 @@ export const UNKNOWN_ORIGIN =
 const REPLACED =
   'The header Holdfast-Restore shows that this server was replaced by a restored copy. Nothing was done; use another address.';
 
+const EMBEDDED =
+  'The header Holdfast-Storage asks for etcd, but this server has only embedded shards. Nothing was done. ' +
+  "Start it with its shards file, or give your proxy this cluster's id.";
+
 export interface ExchangeContext {
   /** undefined during startup, until the shards have been read. */
   readonly clusterId?: string;
@@ -320,6 +324,8 @@ export class Exchange {
     const expected = request.getHeader('holdfast-cluster');
     const seen = request.getHeader('holdfast-restore');
     if (expected !== '' && expected !== this.context.clusterId) this.fault('wrong_cluster');
+    else if (request.getHeader('holdfast-storage') === 'etcd' && this.context.storage?.() === 'embedded')
+      this.fault('wrong_cluster', EMBEDDED);
     else if (seen === '') return true;
     else if (!/^\d{1,16}$/.test(seen)) {
       this.problem('header/Holdfast-Restore', 'must be the value of this header in an earlier response');
