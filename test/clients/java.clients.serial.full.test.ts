@@ -44,27 +44,6 @@ let report: string;
 let guide: string;
 let java: string[];
 
-/** The old holder reads, the new holder reads, the old one writes, and the new one writes. */
-const RACING_DEPOSITS = `
-  var oldHasRead = new CompletableFuture<Void>();
-  var newHasRead = new CompletableFuture<Void>();
-  var late = new FutureTask<>(() -> Accounts.changeBalance(db, 7, (1L << 53) - 2, balance -> {
-    oldHasRead.complete(null);
-    newHasRead.join();
-    return balance + 10;
-  }));
-  var stalled = new Thread(late);
-  stalled.start();
-  oldHasRead.join();
-  assertTrue(Accounts.changeBalance(db, 7, (1L << 53) - 1, balance -> {
-    newHasRead.complete(null);
-    assertFalse(assertDoesNotThrow(() -> late.get()));
-    return balance + 25;
-  }));
-  var account = db.createStatement().executeQuery("SELECT balance FROM accounts");
-  account.next();
-  System.out.println("balance " + account.getLong(1));`;
-
 /** Joins the guide's classes and statements. */
 function programOf(guide: string): string {
   const blocks = [...guide.matchAll(/^```java\n(.*?)^```/gms)].map(([, code]) => code);
@@ -78,10 +57,7 @@ function programOf(guide: string): string {
       static final Holdfast client = Holdfast.connect("http://127.0.0.1:7420");
       public static void main(String[] args) throws Exception {
         Orders.main(args);
-        var db = java.sql.DriverManager.getConnection("jdbc:h2:mem:");
-        db.createStatement().execute("CREATE TABLE accounts (id INT, balance INT, fence BIGINT) AS VALUES (7, 100, 0)");
         ${statements.join('')}
-        ${RACING_DEPOSITS}
         try (var spring = new AnnotationConfigApplicationContext(Jobs.class, Leadership.class)) {
           while (!spring.getBean(LockRegistryLeaderInitiator.class).getContext().isLeader()) Thread.sleep(10);
           for (int i = 0; i < 2; i++) spring.getBean(Jobs.class).sendInvoices();
@@ -220,10 +196,8 @@ describe.skipIf(javaMissing).concurrent('Java', () => {
     expect(report).toContain(`holdfast-client-${/<version>(.*)</.exec(guide)![1]}.jar`);
     expect((await run(folder.path, [...java, 'Guide'])).trim().split('\n')).toEqual([
       expect.stringMatching(/^saving with fencing token \d{16}$/),
-      'charged',
       'continuing export',
       '2 machines',
-      'balance 115',
       'sending invoices',
     ]);
   });

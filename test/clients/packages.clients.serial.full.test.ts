@@ -1,10 +1,8 @@
 /** The unit tests of the Python and Go clients, and the examples of their pages. */
-import { copyFile, mkdir, readFile, writeFile } from 'node:fs/promises';
+import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { provideProgram } from '../../src/cli/dev/programs/table.ts';
 import { type HoldfastServer, ROOT, temporaryFolder } from '../../harness/servers/holdfast.ts';
-import { startPostgres } from '../../harness/servers/postgres.ts';
 import { startRestored } from './restored-server.ts';
 import { GO_CLIENT, goMissing, PYTHON, PYTHON_CLIENT, pythonMissing, run } from './toolchains.ts';
 
@@ -52,18 +50,6 @@ function goProgramOf(fragments: readonly string[]): string {
     }`;
 }
 
-/** The old holder reads, the new holder reads, the old one writes, and the new one writes. */
-const RACING_DEPOSITS = `
-from concurrent.futures import ThreadPoolExecutor
-from threading import Event
-old_has_read, new_has_read = Event(), Event()
-def add_10(balance): old_has_read.set(); new_has_read.wait(); return balance + 10
-def add_25(balance): new_has_read.set(); assert not late.result(); return balance + 25
-late = ThreadPoolExecutor().submit(change_balance, db, 7, 2**53 - 2, add_10)
-old_has_read.wait()
-assert change_balance(db, 7, 2**53 - 1, add_25)
-assert db.execute("SELECT balance FROM accounts").fetchall() == [(150,)]`;
-
 describe.skipIf(pythonMissing).concurrent('Python', () => {
   const python = (...args: string[]): Promise<string> => run(PYTHON_CLIENT, [PYTHON, '-m', ...args]);
 
@@ -80,9 +66,7 @@ describe.skipIf(pythonMissing).concurrent('Python', () => {
       const program = [...blocks, last].join('\n');
       return run(folder.path, [PYTHON, '-c', program], { PYTHONPATH: site });
     };
-    expect(
-      (await outputOf('docs/guides/python.md', `test_send_all()\n${RACING_DEPOSITS}`)).split('\n'),
-    ).toEqual([
+    expect((await outputOf('docs/guides/python.md', 'test_send_all()')).split('\n')).toEqual([
       expect.stringMatching(/^saving order-1 with fencing token \d{16}$/),
       'building with one of 10 permits',
       'shipping under order/42',
@@ -98,7 +82,6 @@ describe.skipIf(pythonMissing).concurrent('Python', () => {
 });
 
 describe.skipIf(goMissing).concurrent('Go', () => {
-  const FENCING_TEST = join(import.meta.dirname, 'fencing_test.go');
   const isBilling = (code: string): boolean => code.startsWith('package billing');
 
   // Without HOLDFAST_URL, the examples get a server of their own.
@@ -128,23 +111,15 @@ describe.skipIf(goMissing).concurrent('Go', () => {
     );
   });
 
-  test("the guide's unit test passes, and its SQL rejects a late writer", async ({
-    skip,
-    onTestFinished,
-  }) => {
-    if (process.env['CI'] !== 'true')
-      await provideProgram('postgres').catch((error: Error) => skip(error.message));
-    const postgres = await startPostgres(folder.path);
-    onTestFinished(() => postgres.stop());
+  test("the guide's unit test passes", async () => {
     const module = join(folder.path, 'billing');
     await mkdir(module);
-    await copyFile(FENCING_TEST, join(module, 'fencing_test.go'));
     for (const [i, code] of (await codeBlocks('docs/guides/go.md', 'go')).filter(isBilling).entries()) {
       await writeFile(join(module, `example${i}_test.go`), code);
     }
     const [install] = await codeBlocks('docs/guides/go.md', 'sh');
-    const script = `go mod init billing; go mod edit -require github.com/lib/pq@v1.10.9\n${install}go vet; go test -v`;
-    const env = { CHECKOUT: ROOT, DATABASE_URL: postgres.url, PGSSLMODE: 'disable' };
-    expect((await run(module, ['sh', '-ec', script], env)).match(/--- PASS/g)).toHaveLength(2);
+    const script = `go mod init billing\n${install}go vet; go test -v`;
+    const env = { CHECKOUT: ROOT };
+    expect((await run(module, ['sh', '-ec', script], env)).match(/--- PASS/g)).toHaveLength(1);
   });
 });

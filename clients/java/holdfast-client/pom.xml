@@ -17,13 +17,6 @@
       <artifactId>jackson-core</artifactId>
       <version>2.21.9</version>
     </dependency>
-    <!-- The database of the fencing example in the guide. -->
-    <dependency>
-      <groupId>com.h2database</groupId>
-      <artifactId>h2</artifactId>
-      <version>2.4.240</version>
-      <scope>test</scope>
-    </dependency>
     <dependency>
       <groupId>org.java-websocket</groupId>
       <artifactId>Java-WebSocket</artifactId>
