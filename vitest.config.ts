@@ -1,7 +1,7 @@
-/** One project for each kind of test file. A file's name gives its kind: see test/ci/file-name.ts. */
+/** The projects follow the kinds of test files. A file's name gives its kind: see test/ci/file-name.ts. */
 import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
-import { type Kind, KINDS } from './test/ci/file-name.ts';
+import { type Kind, KINDS, NEEDS } from './test/ci/file-name.ts';
 
 /** These files take a minute or more. Started last, one of them would run alone. */
 const LONG = /\/(sim|etcd-faults|fencing|processes|with-server|moving-shards|faults|package)[.\w]*\.ts$/;
@@ -45,20 +45,18 @@ function project(kind: Kind, options: Options): TestProjectInlineConfiguration {
 
 const BUILT = { globalSetup: 'test/servers/setup.ts' };
 const SLOW = { ...BUILT, testTimeout: SLOW_TEST_MS };
+/** Loading and optimizing the modules takes longer than most tests that need no server. */
+const SHARED = { isolate: false, setupFiles: 'test/shared-process.ts' };
+const COMPUTE_ALONE = [`test/**/*.{${NEEDS.join()}}.compute.test.ts`, 'test/**/*.compute.full.test.ts'];
 
 export default defineConfig({
   test: {
     projects: [
-      project('unit', {
-        include: ['test/**/*.test.ts'],
-        exclude: KINDS.map(filesOf),
-        // Loading the modules takes longer than most of these tests.
-        isolate: false,
-        setupFiles: ['test/check-arenas.ts', 'test/shared-process.ts'],
-      }),
+      project('unit', { ...SHARED, include: ['test/**/*.test.ts'], exclude: KINDS.map(filesOf) }),
       project('lint', {}),
       project('process', BUILT),
-      project('compute', { ...SLOW, setupFiles: 'test/check-arenas.ts' }),
+      project('compute', { ...SLOW, ...SHARED, exclude: COMPUTE_ALONE }),
+      project('compute', { ...SLOW, name: 'compute-alone', include: COMPUTE_ALONE }),
       project('leases', SLOW),
       project('serial', { ...SLOW, maxWorkers: 1, maxConcurrency: 32 }),
     ],

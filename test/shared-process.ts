@@ -6,6 +6,7 @@ import { readFileSync } from 'node:fs';
 import { afterAll, expect, vi } from 'vitest';
 import { LIMITS } from '../src/platform/limits.ts';
 import { checkName } from '../src/protocol/field-checks.ts';
+import { checkArenas } from './lock/table/arena-checks.ts';
 
 const ADVICE = 'this file changes global state; name it NAME.process.test.ts';
 const NAME_WITH_PLACE = Buffer.from('@nowhere:a');
@@ -21,6 +22,7 @@ function globalState(): object {
   };
 }
 
+checkArenas();
 const before = globalState();
 
 afterAll(() => {

@@ -4,12 +4,12 @@
  */
 import { basename } from 'node:path';
 
-/** Each kind is a project of vitest.config.ts. A file that names none is a unit test. */
+/** A file that names none is a unit test. */
 export const KINDS = ['lint', 'process', 'compute', 'leases', 'serial'] as const;
 export type Kind = 'unit' | (typeof KINDS)[number];
 
 /** Sets of programs besides Node. test/servers/needs.ts lists them. */
-const NEEDS = ['etcd', 'redis', 'audit', 'tools', 'bench', 'clients', 'network'];
+export const NEEDS = ['etcd', 'redis', 'audit', 'tools', 'bench', 'clients', 'network'];
 
 export type Level = 'ci' | 'full';
 
