@@ -83,7 +83,7 @@ test('node-cron, with a random delay', async () => {
   const replicas = startReplicas(workspace, [process.execPath, 'main.js']);
   const firings = (): number[] => workspace.read('done').split('\n').filter(Boolean).map(Number);
   const ended = (): Started | undefined => replicas.find(({ process }) => process.exitCode !== null);
-  await until(() => firings().length >= 3 || ended(), PATIENTLY);
+  await until(() => firings().length >= 3 || ended() !== undefined, PATIENTLY);
   expect(ended()?.stderr).toBeUndefined();
   workspace.stop();
   expect(firings()).toEqual([...new Set(firings())]);
@@ -95,8 +95,8 @@ test('node-cron lets a running report finish at SIGTERM', async () => {
     await new Promise((done) => process.once('SIGTERM', () => setTimeout(done, 2_500).unref()) && console.log('working'));
     signal.throwIfAborted();`;
   const workspace = await nodeCronWith({ "'report'": "'drained'" }, report);
-  const replica = workspace.start(process.execPath, ['main.js']);
-  await replica.waitForOutput(/working/);
+  const replica = workspace.start('env', [process.execPath, 'main.js']);
+  await until(() => expect(replica.stdout + replica.stderr).toContain('working'));
   replica.signal('SIGTERM');
   expect(await replica.exited).toMatchObject({ code: 0 });
   const [key] = replica.stdout.split('\n');
