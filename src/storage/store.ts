@@ -30,7 +30,7 @@ export type Change =
       readonly put: string;
       readonly value: Uint8Array;
       readonly lease?: string;
-      /** No watch needs this change at once, so the store may report it up to a second later. */
+      /** The key is in no watch, so the store needn't report the change. */
       readonly unwatched?: true;
     }
   /** Deletes the keys in [delete, upTo), or one key if `upTo` is missing. `unwatched` keys must be in no watch. */
@@ -218,9 +218,8 @@ export interface ShardStore {
 
   /**
    * Calls `onEvents` with every change of keys in [from, to) after
-   * `afterRevision`, in order. Calls `onReset` if it may have missed some; the
-   * caller then reads the range again and starts a new watch. A watch is only a
-   * hint, never proof.
+   * `afterRevision`; of a commit, only its `changes` count. Calls `onReset` if it may have missed some; the
+   * caller then reads the range again and starts a new watch. A watch is only a hint, never proof.
    */
   watch(
     from: string,

@@ -4,7 +4,7 @@
  *
  *   FF 'revision'  its version is the revision of the database. Its value names the format, and has the mark of
  *                  the commit log while that is in use, so that versions that can't read it reject the folder
- *   FF 'shape'     its version is the revision of the last change other than a plain commit; watches check it
+ *   FF 'shape'     its version is the revision of the last change that watches are told of; a new watch checks it
  */
 import { Buffer } from 'node:buffer';
 import type { RootDatabase } from 'lmdb';
@@ -14,7 +14,7 @@ import { type Edit, type LogMark, NUMBER_BYTES } from './log/format.ts';
 
 const REVISION_KEY = reserved('revision');
 const FORMAT = Buffer.from('holdfast 1');
-/** Add this to every write that watches must notice at once. */
+/** Add this to every write that watches are told of. */
 export const SHAPE_CHANGE = { key: reserved('shape'), value: FORMAT } as const;
 const FORMAT_WITH_OLD_LOG = Buffer.from('holdfast 2');
 const FORMAT_WITH_LOG = Buffer.from('holdfast 3');

@@ -66,7 +66,7 @@ const LOG_PAUSE_MS = 30_000;
 /** Address space, not memory or disk. LMDB grows beyond it automatically, but remaps the file each time. */
 export const MAP_BYTES = 1024 * 1024 * 1024;
 
-/** @throws ShardError with the outcome `refused` if the key cannot be stored */
+/** @throws ShardError with the outcome `rejected` if the key cannot be stored */
 export function encodeKey(key: string): Buffer {
   const bytes = Buffer.from(key, 'utf8');
   if (bytes.length === 0 || bytes.length > KEY_BYTES_MAX) {

@@ -36,7 +36,7 @@ export class Snapshot {
     return this.logged.at(-1)?.revision ?? this.database.revision();
   }
 
-  /** The revision of the last change other than a plain commit. */
+  /** The revision of the last change that watches are told of. */
   shapeRevision(): number {
     return this.modRevision(SHAPE_CHANGE.key);
   }

@@ -10,8 +10,7 @@
  * - there is no history: a range at any revision but the current one rejects
  * - a transaction that only deletes, and finds more than DELETE_KEYS keys, runs
  *   in several steps in key order, each with all compares
- * - a watch reports only the latest state of changed keys, up to a second later
- *   (watch.ts)
+ * - a watch is reset by the deletion of a range, and gets the writes of different threads in any order (watch.ts)
  */
 import type {
   Change,
@@ -35,7 +34,7 @@ import { encodeBound, encodeKey, Environment } from './environment.ts';
 import { lmdb } from './lmdb.ts';
 import type { Edit } from './log/format.ts';
 import type { Snapshot } from './snapshot.ts';
-import { EmbeddedWatch } from './watch.ts';
+import { Watches } from './watch.ts';
 
 /** Number of keys to delete in one step, which blocks the thread and all writers for about 5 ms. */
 const DELETE_KEYS = 2_000;
@@ -66,12 +65,13 @@ class EmbeddedStore implements ShardStore {
   readonly name: string;
   readonly engine = EMBEDDED_ENGINE;
   private readonly environment: Environment;
-  private readonly watches = new Set<EmbeddedWatch>();
+  private readonly watches: Watches;
   private closed = false;
 
   constructor(name: string, environment: Environment) {
     this.name = name;
     this.environment = environment;
+    this.watches = new Watches(environment.folder);
   }
 
   async get(key: string): Promise<KeyValue | undefined> {
@@ -109,7 +109,31 @@ class EmbeddedStore implements ShardStore {
     return { entries, revision: snapshot.revision(), more, total };
   }
 
-  async txn(txn: Txn): Promise<TxnResult> {
+  txn(txn: Txn): Promise<TxnResult> {
+    const watched = txn.changes.filter(isWatched);
+    return this.told(watched, this.runTxn(txn, watched.length > 0));
+  }
+
+  commit(commit: Commit): Promise<CommitResult> {
+    const watched = commit.changes.filter(isWatched);
+    return this.told(watched, this.runCommit(commit, watched.length > 0));
+  }
+
+  private async told<Result extends CommitResult>(
+    watched: Change[],
+    write: Promise<Result>,
+  ): Promise<Result> {
+    try {
+      const result = await write;
+      if (result.succeeded) this.watches.written(watched, result.revision);
+      return result;
+    } catch (error) {
+      this.watches.failed(watched);
+      throw error;
+    }
+  }
+
+  private async runTxn(txn: Txn, hasWatched: boolean): Promise<TxnResult> {
     this.check();
     const compares = txn.compares.map(({ key, modRevision }) => ({ key: encodeKey(key), modRevision }));
     const gets = (txn.orElseGet ?? []).map(encodeKey);
@@ -132,7 +156,7 @@ class EmbeddedStore implements ShardStore {
         const done = this.apply(edits, revision, deletesOnly ? DELETE_KEYS : Infinity);
         complete = done.complete;
         if (!done.changed) return compared;
-        if (!txn.changes.every(isUnwatched)) database.apply(SHAPE_CHANGE, revision);
+        if (hasWatched) database.apply(SHAPE_CHANGE, revision);
         database.advance(revision);
         return { ...compared, revision };
       });
@@ -141,7 +165,7 @@ class EmbeddedStore implements ShardStore {
   }
 
   /** Asynchronous, so that an invalid key rejects like every other error. */
-  async commit(commit: Commit): Promise<CommitResult> {
+  private async runCommit(commit: Commit, hasWatched: boolean): Promise<CommitResult> {
     this.check();
     this.checkDisk(commit.changes, commit.entryEnd - commit.entryAt);
     const { environment } = this;
@@ -153,7 +177,7 @@ class EmbeddedStore implements ShardStore {
       { key: encodeKey(commit.journalKey), value: commit.buffer.subarray(commit.entryAt, commit.entryEnd) },
       ...changes.map(editOf),
     ];
-    if (!changes.every(isUnwatched)) edits.push(SHAPE_CHANGE);
+    if (hasWatched) edits.push(SHAPE_CHANGE);
     let appended = mayLog ? environment.append(termKey, expectedRevision, edits) : 'declined';
     if (appended === 'sealed') {
       // Without this wait, two workers could keep the log sealed for each other for ever.
@@ -210,14 +234,7 @@ class EmbeddedStore implements ShardStore {
     onEvents: (events: readonly WatchEvent[]) => void,
     onReset: (reason: Error) => void,
   ): Watch {
-    this.check();
-    const watch = new EmbeddedWatch(this.environment, from, to, afterRevision, {
-      onEvents,
-      onReset,
-      onClose: () => this.watches.delete(watch),
-    });
-    this.watches.add(watch);
-    return watch;
+    return this.watches.add({ from, to, afterRevision, onEvents, onReset }, this.read().shapeRevision());
   }
 
   onLogFailure(listener: (cause: unknown) => void): void {
@@ -252,7 +269,7 @@ class EmbeddedStore implements ShardStore {
   async close(onUnclean?: (cause: unknown) => void): Promise<void> {
     if (this.closed) return;
     this.closed = true;
-    for (const watch of this.watches) watch.close();
+    this.watches.close();
     await this.environment.close(onUnclean);
   }
 
@@ -305,8 +322,8 @@ function lmdbVersion(): string {
   return version.versionString.split(':')[0]!;
 }
 
-function isUnwatched(change: Change): boolean {
-  return change.unwatched === true;
+function isWatched(change: Change): boolean {
+  return change.unwatched !== true;
 }
 
 function editOf(change: Change): Edit {

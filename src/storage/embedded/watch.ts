@@ -1,102 +1,94 @@
 /**
- * A watch on an embedded shard. It polls, because the threads of a process share
- * only the store. It remembers the mod revision of every key in its range and
- * reports the differences, so it can miss intermediate states but never the
- * latest one.
- *
- * Every POLL_MS it reads two revisions. If the shape revision moved (any change
- * other than a plain commit), it reads its range at once. After plain commits,
- * which only write the keys of their term and journal, it reads the range at
- * most every COMMITS_MS.
+ * The watches of an embedded shard. All its writers are threads of one process, so each tells the watches what it has
+ * written, and no watch reads anything. The writes of different threads may arrive in any order.
  */
-import type { Watch, WatchEvent } from '../store.ts';
-import { encodeBound, encodeKey, type Environment } from './environment.ts';
-import type { KeyInfo, Snapshot } from './snapshot.ts';
+import { BroadcastChannel } from 'node:worker_threads';
+import type { Change, Watch, WatchEvent } from '../store.ts';
 
-const POLL_MS = 100;
-const COMMITS_MS = 1_000;
-
-interface Listener {
+interface Watcher {
+  readonly from: string;
+  readonly to: string;
+  readonly afterRevision: number;
   readonly onEvents: (events: readonly WatchEvent[]) => void;
   readonly onReset: (reason: Error) => void;
-  readonly onClose: () => void;
 }
 
-export class EmbeddedWatch implements Watch {
-  private readonly environment: Environment;
-  private readonly from: Buffer;
-  private readonly to: Buffer;
-  private readonly listener: Listener;
-  private readonly timer: NodeJS.Timeout;
-  private known = new Map<string, number>();
-  private revision: number;
-  private shape: number;
-  private readAt = 0;
-  private closed = false;
+interface Written {
+  readonly revision: number;
+  /** Undefined if they are unknown. */
+  readonly changes: readonly Change[] | undefined;
+}
 
-  constructor(environment: Environment, from: string, to: string, afterRevision: number, listener: Listener) {
-    this.environment = environment;
-    this.from = encodeBound(from);
-    this.to = encodeBound(to);
-    this.listener = listener;
-    this.revision = afterRevision;
-    this.timer = setInterval(() => this.poll(), POLL_MS);
-    this.timer.unref();
-    const snapshot = environment.read();
-    this.shape = snapshot.shapeRevision();
-    if (this.shape > afterRevision) {
-      // A key may have been deleted since, which the current data cannot show.
-      setImmediate(() => this.reset());
-      return;
-    }
-    // There were only plain commits, which delete nothing, so the first poll will find all new keys.
-    for (const { key, modRevision } of this.keysIn(snapshot)) {
-      if (modRevision <= afterRevision) this.known.set(key, modRevision);
-    }
+export class Watches {
+  private readonly watchers = new Set<Watcher>();
+  /** To the other stores of the same folder, in any thread. */
+  private readonly channel: BroadcastChannel;
+  private isClosed = false;
+  /** A write has failed, and may yet take effect, but only before the next one. */
+  private isInDoubt = false;
+
+  constructor(folder: string) {
+    this.channel = new BroadcastChannel(`holdfast-shard-${folder}`).unref();
+    this.channel.addEventListener('message', (event) =>
+      this.deliver((event as MessageEvent).data as Written),
+    );
+  }
+
+  /** @param changedAt the revision of the last change that watches are told of */
+  add(watcher: Watcher, changedAt: number): Watch {
+    this.watchers.add(watcher);
+    if (changedAt > watcher.afterRevision)
+      setImmediate(() => this.reset(watcher, 'changes were made before the watch began'));
+    return { close: () => void this.watchers.delete(watcher) };
+  }
+
+  /** Call this when a write is durable, with the changes that are not `unwatched`. */
+  written(changes: readonly Change[], revision: number): void {
+    if ((changes.length === 0 && !this.isInDoubt) || this.isClosed) return;
+    const written = { revision, changes: this.isInDoubt ? undefined : changes.map(withOwnValue) };
+    this.isInDoubt = false;
+    this.channel.postMessage(written);
+    // The writer must learn of its success first.
+    if (this.watchers.size > 0) setImmediate(() => this.deliver(written));
+  }
+
+  failed(changes: readonly Change[]): void {
+    this.isInDoubt ||= changes.length > 0;
   }
 
   close(): void {
-    this.closed = true;
-    clearInterval(this.timer);
-    this.listener.onClose();
+    this.isClosed = true;
+    this.watchers.clear();
+    this.channel.close();
   }
 
-  private reset(): void {
-    if (this.closed) return;
-    this.close();
-    this.listener.onReset(new Error('changes were made before the watch began'));
-  }
-
-  private poll(): void {
-    const snapshot = this.environment.read();
-    const revision = snapshot.revision();
-    if (revision === this.revision) return;
-    const shape = snapshot.shapeRevision();
-    const now = performance.now();
-    if (shape === this.shape && now < this.readAt + COMMITS_MS) return;
-    this.readAt = now;
-    this.shape = shape;
-    this.revision = revision;
-    const events = this.difference(snapshot, revision);
-    if (events.length > 0) this.listener.onEvents(events);
-  }
-
-  private difference(snapshot: Snapshot, revision: number): WatchEvent[] {
-    const events: WatchEvent[] = [];
-    const known = new Map<string, number>();
-    for (const { key, modRevision } of this.keysIn(snapshot)) {
-      known.set(key, modRevision);
-      if (this.known.get(key) === modRevision) continue;
-      events.push(snapshot.get(encodeKey(key))!);
+  private deliver({ revision: modRevision, changes }: Written): void {
+    for (const watcher of this.watchers) {
+      if (modRevision <= watcher.afterRevision) continue;
+      const seen = changes?.filter((change) => isSeenBy(watcher, change));
+      if (seen === undefined || seen.some((change) => 'delete' in change && change.upTo !== undefined))
+        this.reset(watcher, 'the changed keys are unknown');
+      else if (seen.length > 0) watcher.onEvents(seen.map((change) => eventOf(change, modRevision)));
     }
-    for (const key of this.known.keys()) {
-      if (!known.has(key)) events.push({ key, value: undefined, modRevision: revision });
-    }
-    this.known = known;
-    return events.sort((a, b) => a.modRevision - b.modRevision);
   }
 
-  private keysIn(snapshot: Snapshot): KeyInfo[] {
-    return Buffer.compare(this.from, this.to) >= 0 ? [] : [...snapshot.keys(this.from, this.to)];
+  private reset(watcher: Watcher, reason: string): void {
+    if (this.watchers.delete(watcher)) watcher.onReset(new Error(reason));
   }
+}
+
+/** The writer may reuse its value's memory, and a message would carry all of that. */
+function withOwnValue(change: Change): Change {
+  return 'put' in change ? { put: change.put, value: new Uint8Array(change.value) } : change;
+}
+
+function isSeenBy({ from, to }: Watcher, change: Change): boolean {
+  const key = 'put' in change ? change.put : change.delete;
+  const upTo = 'delete' in change ? change.upTo : undefined;
+  return key < to && (upTo === undefined ? key >= from : upTo > from);
+}
+
+function eventOf(change: Change, modRevision: number): WatchEvent {
+  if ('put' in change) return { key: change.put, value: change.value, modRevision };
+  return { key: change.delete, value: undefined, modRevision };
 }

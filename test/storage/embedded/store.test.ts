@@ -4,9 +4,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import { open } from 'lmdb';
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { causeOf } from '../../../src/storage/outage.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
+import { Environment } from '../../../src/storage/embedded/environment.ts';
+import { Snapshot } from '../../../src/storage/embedded/snapshot.ts';
 import { openEmbeddedStore } from '../../../src/storage/embedded/store.ts';
 import { ShardError, type Change, type ShardStore, type WatchEvent } from '../../../src/storage/store.ts';
 import { compileScript, type Script } from './compile.ts';
@@ -278,36 +280,67 @@ describe('threads', () => {
       () => expect(events.some(({ key, value }) => key === 'gone' && value === undefined)).toBe(true),
       { timeout: 25_000 },
     );
+    await until(() => expect(events.filter(({ key }) => key === 'shared')).toHaveLength(5));
     watch.close();
-    const last = new Map(events.map((event) => [event.key, event.modRevision]));
-    for (const { key, modRevision } of (await store.range('', '\uffff', { limit: 100 })).entries) {
-      expect(last.get(key)).toBe(modRevision);
-    }
+    expect(events).toContainEqual({ ...(await store.get('shared')), value: text('5') });
     expect(resets).toEqual([]);
   });
 });
 
-describe('a watch from the past', () => {
-  it('starts if there were only plain commits since, and otherwise reports a reset', async () => {
+describe('a watch', () => {
+  let events: WatchEvent[];
+  let resets: Error[];
+  const watchFrom = (at: number) =>
+    store.watch(
+      'seen/',
+      'seen0',
+      at,
+      (some) => events.push(...some),
+      (reason) => resets.push(reason),
+    );
+  beforeEach(() => void ([events, resets] = [[], []]));
+
+  it('from the past starts if there were only plain commits since, and otherwise reports a reset', async () => {
     const { revision } = await put('term/t');
     await store.commit(commitOf('t', 1, revision));
-    const events: WatchEvent[] = [];
-    const resets: Error[] = [];
-    const watchFrom = (at: number) =>
-      store.watch(
-        'journal/',
-        'journal0',
-        at,
-        (some) => events.push(...some),
-        (reason) => resets.push(reason),
-      );
     const watch = watchFrom(revision);
-    await until(() => expect(events.map((event) => event.key)).toEqual(['journal/t/000000000001']), {
-      timeout: 25_000,
-    });
+    await put('seen/a');
+    await until(() => expect(events.map((event) => event.key)).toEqual(['seen/a']));
     watch.close();
-    await put('other');
+    expect(resets).toEqual([]);
     watchFrom(revision);
     await until(() => expect(resets.length).toBe(1));
+  });
+
+  it('reads no keys, however many it covers', async () => {
+    const { revision } = await put(...Array.from({ length: 100 }, (_, i) => `seen/${i}`));
+    const scans = vi.spyOn(Snapshot.prototype, 'keys');
+    onTestFinished(() => scans.mockRestore());
+    watchFrom(revision);
+    await put('other');
+    const last = await put('seen/7');
+    await until(() =>
+      expect(events).toEqual([{ key: 'seen/7', value: text('seen/7'), modRevision: last.revision }]),
+    );
+    expect(scans).not.toHaveBeenCalled();
+  });
+
+  it('is reset by the deletion of a range that overlaps its own', async () => {
+    watchFrom((await put('seen/a', 'other/a')).revision);
+    await store.txn({ compares: [], changes: [{ delete: 'other/', upTo: 'seen/' }] });
+    await put('seen/b');
+    await until(() => expect(events).toHaveLength(1));
+    await store.txn({ compares: [], changes: [{ delete: 'other/', upTo: 'seen/b' }] });
+    await until(() => expect(resets).toHaveLength(1));
+  });
+
+  it('is reset by the write after one with an unknown outcome', async () => {
+    watchFrom((await put('seen/a')).revision);
+    const write = vi.spyOn(Environment.prototype, 'write');
+    onTestFinished(() => write.mockRestore());
+    write.mockRejectedValueOnce(new ShardError('unknown', 'the disk is slow'));
+    await expect(put('seen/b')).rejects.toThrow('the disk is slow');
+    await put('other');
+    await until(() => expect(resets).toHaveLength(1));
   });
 });

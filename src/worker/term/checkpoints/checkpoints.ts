@@ -356,7 +356,7 @@ export class Checkpoints {
     if (writing.toShard === undefined) {
       owned.record = this.recordAfter(writing);
       value = encodeRecord(owned.record);
-      changes.push({ put: slotKey(number), value, ...(!isUnserved(writing) && { unwatched: true }) });
+      changes.push({ put: slotKey(number), value });
       if (writing.arrives) changes.push({ delete: movedKey(number) });
     } else {
       const record = movedRecordOf(writing, writing.toShard);
