@@ -272,7 +272,6 @@ describe('docs/internals/journal.md', () => {
       term: '00000000000000bb',
       checkpoint,
       pending: true,
-      ttls: 1,
     } as const;
     expect(moved).toEqual(encodeRecord(gone));
     expect(decodeMovedRecord(moved)).toEqual(gone);
