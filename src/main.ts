@@ -53,6 +53,7 @@ import { WorkerCounters } from './platform/metrics/counters.ts';
 import { JobMetrics } from './platform/metrics/jobs.ts';
 import { Metrics, type MetricsSources } from './platform/metrics/registry.ts';
 import { resourceUses } from './platform/metrics/space.ts';
+import type { ProcessActivity } from './protocol/responses.ts';
 import { listeningUrl, newProcessIdentity } from './cluster/peers/own-identity.ts';
 import { derivedKeyOf } from './cluster/peers/handshake.ts';
 import { checkAdvertised } from './cluster/peers/probe.ts';
@@ -363,7 +364,7 @@ function createFront(services: Services): Front {
         standby: settings.standby,
         shed: core.overload.state.shedCallers,
         ...recorder.report(historyMs),
-      }),
+      } satisfies ProcessActivity),
     shardOperations: new ShardOperator({
       cluster: cluster.id,
       list,

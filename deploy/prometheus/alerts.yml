@@ -175,6 +175,14 @@ groups:
           summary: '{{ $value | humanizePercentage }} of the acquires find their lock held'
           description: Clients compete for few locks. They wait or keep retrying.
           runbook: docs/operating/alerts.md#holdfastcontention
+      - alert: HoldfastLongWait
+        expr: max by (job) (holdfast_oldest_wait_seconds) > 60
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: A client has waited {{ $value | humanizeDuration }} for a lock
+          description: Its holder may hang, or be part of a deadlock. Run holdfast blocked.
+          runbook: docs/operating/alerts.md#holdfastlongwait
       - alert: HoldfastCacheDown
         expr: holdfast_cache_up == 0
         for: 5m

@@ -4,7 +4,7 @@ import { Worker } from 'node:worker_threads';
 import { ConfigError } from '../platform/config/error.ts';
 import type { ShardSettings } from '../platform/config/shards.ts';
 import { LIMITS } from '../platform/limits.ts';
-import type { ResourceUse } from '../platform/metrics/space.ts';
+import type { ResourceUse } from '../platform/metrics/activity-fields.ts';
 import { dataFileOf } from '../storage/embedded/data-file.ts';
 import { FolderInUse, lockShardPath } from '../storage/embedded/folder-lock.ts';
 import { isSharedShard } from '../storage/engines.ts';

@@ -17,7 +17,7 @@ import { addMaintenance } from './maintenance/flags.ts';
 const LOAD_COMMANDS = '../loadtest/program.js';
 
 /** Their output can be long or endless, so they end with their reader. */
-const LISTINGS = new Set(['ls', 'watch', 'top', 'journal']);
+const LISTINGS = new Set(['ls', 'watch', 'top', 'blocked', 'journal']);
 
 interface LoadCommands {
   addLoadCommands(program: Command): Promise<void>;

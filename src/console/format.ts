@@ -1,4 +1,5 @@
 /** Formats numbers and times for display. */
+import type { Waiter } from '../protocol/claim-fields.ts';
 
 const SECOND = 1_000;
 const MINUTE = 60 * SECOND;
@@ -16,6 +17,11 @@ export function duration(ms: number): string {
 /** The length of a hold or a wait, of which the service may know only a lower bound. */
 export function lasted(ms: number, isLowerBound: boolean | undefined): string {
   return `${isLowerBound ? 'at least ' : ''}${duration(ms)}`;
+}
+
+/** The length of a wait, `ageMs` after it was reported. */
+export function waited({ waitedMs, waitedAtLeast }: Waiter, ageMs: number): string {
+  return waitedMs === undefined ? 'reconnecting' : lasted(waitedMs + ageMs, waitedAtLeast);
 }
 
 function pair(ms: number, large: number, largeName: string, small: number, smallName: string): string {

@@ -2,7 +2,7 @@
 import { render } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { AccessPage } from './pages/access.tsx';
-import type { Caller } from './state/responses.ts';
+import type { Caller } from '../protocol/responses.ts';
 import { ContentionPage } from './pages/contention.tsx';
 import { type Live, Outage, useLive } from './state/live.ts';
 import { JobPage } from './pages/job.tsx';

@@ -9,11 +9,16 @@ interface PagerProps {
 
 export function Pager({ page, pages, linkToPage }: PagerProps) {
   if (pages === 1) return null;
+  // A link that leads nowhere stays the same element, so that it keeps the focus.
   const link = (label: string, to: number) =>
     to === page || to < 1 || to > pages ? (
-      <span class="quiet">{label}</span>
+      <a class="quiet" tabIndex={-1}>
+        {label}
+      </a>
     ) : (
-      <a href={linkToPage(to)}>{label}</a>
+      <a href={linkToPage(to)} tabIndex={0}>
+        {label}
+      </a>
     );
   return (
     <nav class="pager" aria-label="Pages of the list">

@@ -2,7 +2,7 @@
 import { type ComponentChildren, createContext } from 'preact';
 import { useContext } from 'preact/hooks';
 import { type Live, useNow } from './state/live.ts';
-import type { Holder } from './state/responses.ts';
+import type { LockHolder } from '../protocol/responses.ts';
 import { counted, duration, moment } from './format.ts';
 import { linkToLock } from './route.ts';
 
@@ -190,19 +190,58 @@ export function LockLink({ name }: { readonly name: string }) {
   );
 }
 
+type Named = Pick<LockHolder, 'owner' | 'ownerUnknown'>;
+
 /** The owner of the oldest claim, and the number of other holders. */
-export function Holders({ holders }: { readonly holders: readonly Holder[] }) {
+export function Holders({ holders }: { readonly holders: readonly Named[] }) {
   if (holders.length === 0) return <span class="quiet">nobody</span>;
   return (
     <>
-      <Owner owner={holders[0].owner} />
+      <Owner {...holders[0]} />
       {holders.length > 1 && <span class="quiet"> and {counted(holders.length - 1, 'other')}</span>}
     </>
   );
 }
 
-export function Owner({ owner }: { readonly owner: string }) {
-  return owner === '' ? <span class="quiet">no owner given</span> : <Name text={owner} />;
+export function Owner({ owner, ownerUnknown }: Named) {
+  if (owner !== '') return <Name text={owner} />;
+  return <span class="quiet">{ownerUnknown ? 'owner unknown' : 'no owner given'}</span>;
+}
+
+/** Follows an owner. The service tells only admins. */
+export function Principal({ name }: { readonly name: string | undefined }) {
+  if (name === undefined) return null;
+  return (
+    <span class="quiet">
+      {' '}
+      (principal <Name text={name} />)
+    </span>
+  );
+}
+
+const LACKING: Readonly<Record<string, string>> = {
+  slots: 'some slots are changing owners or have not been searched yet',
+  waiters: 'some waiters are reconnecting',
+  sessions: 'the owners of some sessions could not be read',
+};
+
+/** Explains the field `missing` of a report, unless it is empty. `what` begins the sentence. */
+export function Incomplete({
+  missing,
+  what,
+}: {
+  readonly missing: readonly string[];
+  readonly what: string;
+}) {
+  if (missing.length === 0) return null;
+  const silent = missing.filter((one) => LACKING[one] === undefined).length;
+  const reasons = missing.flatMap((one) => LACKING[one] ?? []);
+  if (silent > 0) reasons.unshift(`${counted(silent, 'process', 'processes')} did not respond`);
+  return (
+    <p class="state warn">
+      {what} is incomplete: {reasons.join(', and ')}.
+    </p>
+  );
 }
 
 /** What is left of `expiresInMs` after `ageMs`. */

@@ -36,6 +36,8 @@ export const LIMITS = {
   waitersMax: 1_000,
   /** A get lists only the front of the queue: about 10 KiB. */
   waitersShownMax: 100,
+  /** Shorter waits count in no cycle: the unrelated calls of two processes often cross for a moment. */
+  cycleWaitMsMin: 5_000,
   /** Nobody can acquire a lock during its lock delay, so the delay is bounded. */
   lockDelayMsMax: 300_000,
   /** Namespace and principal are stored with every claim. */

@@ -179,6 +179,8 @@ export const KindFlag = {
 
   /** The response also lists the waiters. */
   waiters: flagOf(8, Kind.get),
+  /** With `waiters`: the response has principals and secret session ids, so the front must not pass it on as it is. */
+  identified: flagOf(16, Kind.get),
   /** The response may be slightly stale. If another process forwarded the get, that process will cache it. */
   cached: flagOf(64, Kind.get),
 

@@ -49,11 +49,20 @@ export const stateHolder = holder.extend({ metadata: CLAIM_FIELDS.metadata });
 const atLeast = z.literal(true).optional().describe('The true time is unknown, and may be longer');
 /** How long the oldest claim of a lock has been held. */
 export const held = z.object({ heldMs: durationMs, heldAtLeast: atLeast });
+/** Only in `?waiters=true` and /v1/waits, where a claim without an owner has that of its session. */
+export const identity = z.object({
+  principal: z.string().optional().describe('Only for admins'),
+  ownerUnknown: z.boolean().optional().describe("The owner of the claim's session could not be read"),
+});
 /** `waitedMs` is absent while the waiter's client is reconnecting. */
 export const waiter = all
   .pick({ owner: true, mode: true, permits: true, waitedMs: true })
   .partial({ waitedMs: true })
-  .extend({ waitedAtLeast: atLeast });
+  .extend({
+    waitedAtLeast: atLeast,
+    standby: z.boolean().optional().describe('The wait lasts for ever by design'),
+    ...identity.shape,
+  });
 /** A claim that a verify has found to be current. */
 export const verified = all.pick({ fencingToken: true, expiresInMs: true });
 export const session = all

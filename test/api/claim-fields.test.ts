@@ -43,8 +43,8 @@ const acquires = fc
   )
   .map(([labels, mode, ttl]): Values => ({ ...labels, ...mode, ...(ttl ?? { sessionId: TOKEN }) }));
 
-/** Only a waiter of an earlier release has that field (test/worker/ops/claim-ages.test.ts). */
-const timedWaiter = waiter.omit({ waitedAtLeast: true });
+/** The other fields are tested in test/worker/ops/claim-ages.test.ts and test/e2e/blocked.process.test.ts. */
+const timedWaiter = waiter.omit({ waitedAtLeast: true, standby: true, principal: true, ownerUnknown: true });
 
 type Values = Partial<Record<ClaimField, unknown>>;
 

@@ -5,7 +5,7 @@ import { writeRequest } from '../../loadtest/frames/write-request.ts';
 import { Kind } from '../../src/platform/op.ts';
 import { GrowingBytes } from '../../src/protocol/bytes.ts';
 import { opOf } from '../lock/slot-rig.ts';
-import { call, expectProblem } from './rig/calls.ts';
+import { call, expectProblem, TOKEN } from './rig/calls.ts';
 import { give, introduce, type Rig, startRig } from './rig/rig.ts';
 import { binaryResponses, Client, jsonResponses } from './rig/sockets.ts';
 
@@ -37,6 +37,14 @@ afterAll(() => {
 
 /** Each sends an acquire, and returns the status of its response. */
 const PATHS: Record<string, (rig: Rig, name: string, standby: boolean) => Promise<unknown>> = {
+  async 'POST /v1/locks/{name}'(rig, name, standby) {
+    const headers = { 'holdfast-standby': String(standby) };
+    return (await call(rig, 'POST', `/v1/locks/${name}`, { waitMs: 60_000 }, headers)).status;
+  },
+  async 'POST /v1/acquire'(rig, name, standby) {
+    const body = { name, lockToken: TOKEN, waitMs: 60_000 };
+    return (await call(rig, 'POST', '/v1/acquire', body, { 'holdfast-standby': String(standby) })).status;
+  },
   async 'the JSON WebSocket'(rig, name, standby) {
     const client = await Client.open(rig.url, 'holdfast.v1.json');
     client.ws.send(JSON.stringify({ id: 1, op: 'acquire', name, waitMs: 60_000, standby }));

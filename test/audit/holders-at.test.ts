@@ -1,7 +1,8 @@
 /** `holdfast audit history --at` against a model that knows the truth, with parts of the trail missing. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { type Claim, holdersAt, type ShownEvent, type Trail } from '../../src/cli/client/holders-at.ts';
+import { type Claim, holdersAt, type Trail } from '../../src/cli/client/holders-at.ts';
+import type { ShownEvent } from '../../src/protocol/responses.ts';
 
 const RUNS = { numRuns: 10_000 };
 const timeOf = (number: number): string => new Date(Date.UTC(2026, 0) + number * 1_000).toISOString();

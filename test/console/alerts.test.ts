@@ -6,7 +6,7 @@ import { parse } from 'yaml';
 import { ALERTS, alertsOf, THRESHOLDS } from '../../src/console/state/alerts.ts';
 import { problemsOf } from '../../src/console/state/problems.ts';
 import { FAULTS, HELD } from '../../src/console/state/rates.ts';
-import type { Activity, Cluster } from '../../src/console/state/responses.ts';
+import type { ProcessActivity, Cluster } from '../../src/protocol/responses.ts';
 import { CODES } from '../../src/platform/errors.ts';
 import { ALERT_WINDOWS_MS, ActivityRecorder } from '../../src/platform/metrics/activity-recorder.ts';
 import { activityOf, LATENCY_KINDS } from '../../src/platform/metrics/activity.ts';
@@ -75,6 +75,7 @@ describe('the rule files', () => {
     HoldfastOutcomeUnknown: `${rate('holdfast_ops_total{code="outcome_unknown"}')} > 0`,
     HoldfastOverloaded: `${rate('holdfast_ops_total{code="overloaded"}')} > 0`,
     HoldfastContention: `job:holdfast_contended:ratio_rate5m > ${T.contendedShare} and job:holdfast_contended:rate5m > ${T.contendedPerSecond}`,
+    HoldfastLongWait: `max by (job) (holdfast_oldest_wait_seconds) > ${T.longWaitMs / 1_000}`,
     HoldfastCacheDown: 'holdfast_cache_up == 0',
     HoldfastCacheWrong: `sum by (job) (increase(holdfast_cache_checks_total{result=~"different|old"}${window})) > 0`,
     HoldfastAuditStuck: `holdfast_audit_stuck_seconds{stage!="${T.ignoredAuditStage}"} > 0`,
@@ -108,7 +109,9 @@ describe('the rule files', () => {
 
 const SELF = { id: 'p1', address: 'a:1', version: '0.3.0', self: true };
 const CLUSTER: Cluster = {
-  process: SELF,
+  process: { ...SELF, role: 'owner', lanes: 1 },
+  pending: { takeovers: 0, handovers: 0, copies: {}, states: {} },
+  upgrade: { final: true },
   processes: [SELF],
   gateways: [],
   unowned: [],
@@ -158,8 +161,8 @@ class Process {
     }
   }
 
-  get activity(): Activity {
-    return JSON.parse(JSON.stringify({ process: 'p1', ...this.recorder.report() })) as Activity;
+  get activity(): ProcessActivity {
+    return JSON.parse(JSON.stringify({ process: 'p1', ...this.recorder.report() })) as ProcessActivity;
   }
 
   /** The name of each alert whose condition holds, and the text of other problems. */
@@ -198,6 +201,11 @@ const CASES: readonly (readonly [alert: string, harmless: Change, harmful: Chang
     'HoldfastContention',
     (p) => [p.respond(40, Kind.acquire, 1), p.respond(40, Kind.acquire, 1, 'lock_held')],
     (p) => p.counters.recordWait(5),
+  ],
+  [
+    'HoldfastLongWait',
+    (p) => p.counters.setOldestWait(0, 60_000),
+    (p) => p.counters.setOldestWait(0, 60_001),
   ],
   ['HoldfastCacheDown', () => {}, (p) => (p.cache.isUp = false)],
   ['HoldfastCacheWrong', () => {}, (p) => p.cache.checks.old++],
@@ -268,7 +276,7 @@ test('slots without an owner name their alert, unless they are just changing own
   expect(problemsOf({ ...CLUSTER, slots: 11 }, undefined)).toEqual([
     { isBad: false, text: expect.stringContaining('1 slot') },
   ]);
-  const unowned = [{ slots: 1, forMs: 9_000, detail: 'shard s0 is down' }];
+  const unowned = [{ slots: 1, forMs: 9_000, reason: 'down', detail: 'shard s0 is down' }];
   expect(problemsOf({ ...CLUSTER, slots: 11, unowned }, undefined)).toMatchObject([
     { alert: 'HoldfastSlotsWithoutOwner' },
   ]);

@@ -1,13 +1,13 @@
 /** Tests what the console computes from the service's responses. */
 import { expect, test } from 'vitest';
-import type { Activity, Cluster } from '../../src/console/state/responses.ts';
+import type { ProcessActivity, Cluster } from '../../src/protocol/responses.ts';
 import { groupsOf, legendOf, levelOf } from '../../src/console/state/heat.ts';
 import { problemsOf } from '../../src/console/state/problems.ts';
 import { coveringLoader } from '../../src/console/state/ranges.ts';
 import { percentile, ratesBetween } from '../../src/console/state/rates.ts';
 import { bytes, duration, latency, percent, rate } from '../../src/console/format.ts';
 
-const BEFORE: Activity = {
+const BEFORE: ProcessActivity = {
   process: 'p1',
   atMs: 1_000,
   ops: { acquire: 100 },
@@ -18,8 +18,18 @@ const BEFORE: Activity = {
   earlier: {},
   held: 1,
   waiters: 0,
+  ...{
+    slots: 10,
+    standby: 'auto',
+    shed: [],
+    acquires: 0,
+    contended: 0,
+    space: [],
+    auditStuck: [],
+    auditLagMs: {},
+  },
 };
-const NOW: Activity = {
+const NOW: ProcessActivity = {
   ...BEFORE,
   atMs: 3_000,
   ops: { acquire: 180, release: 10 },
@@ -50,10 +60,12 @@ test('percentiles', () => {
 });
 
 test('problems are described in sentences, most serious first', () => {
-  const process = { id: 'p1', address: 'a:1', workers: 1, version: '1', self: true };
+  const process = { id: 'p1', address: 'a:1', version: '1', self: true };
   const up = { name: 's0', engine: 'etcd', weight: 1, state: 'up', slots: 10, owners: [] } as const;
   const cluster: Cluster = {
-    process,
+    process: { ...process, role: 'owner', lanes: 1 },
+    pending: { takeovers: 0, handovers: 0, copies: {}, states: {} },
+    upgrade: { final: true },
     processes: [process],
     gateways: [],
     unowned: [],
@@ -61,7 +73,7 @@ test('problems are described in sentences, most serious first', () => {
     shards: [up],
   };
   expect(problemsOf(cluster, ratesBetween(LAST, [BEFORE]))).toEqual([]);
-  const owners = [{ address: 'a:2', worker: 0, state: 'leaving', slots: 3 }];
+  const owners = [{ address: 'a:2', lane: 0, standby: null, state: 'leaving', slots: 3 }];
   const down = { ...up, state: 'down', detail: 'connection refused', slots: 9, owners } as const;
   const other = { ...process, self: false, address: 'a:2', link: 'waiting' };
   const found = problemsOf(
@@ -69,7 +81,7 @@ test('problems are described in sentences, most serious first', () => {
       ...cluster,
       shards: [down],
       processes: [process, other],
-      unowned: [{ slots: 1, forMs: 9_000, detail: 'down' }],
+      unowned: [{ slots: 1, forMs: 9_000, reason: 'down', detail: 'down' }],
     },
     ratesBetween(LAST, [NOW]),
   );

@@ -1,13 +1,18 @@
 /** Tests the lock list's URL parameters, order and pages. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { arrange, readView, sortedBy, writeView } from '../../src/console/state/lock-list.ts';
-import type { LockState } from '../../src/console/state/responses.ts';
+import {
+  arrange,
+  type ListedLock,
+  readView,
+  sortedBy,
+  writeView,
+} from '../../src/console/state/lock-list.ts';
 import { pageOf } from '../../src/console/state/sections.ts';
 
 const view = (query: string) => readView(new URLSearchParams(query));
 
-function lock(name: string, owner: string, expiresInMs: number, more: Partial<LockState> = {}): LockState {
+function lock(name: string, owner: string, expiresInMs: number, more: Partial<ListedLock> = {}): ListedLock {
   const holders = [{ owner, expiresInMs, fencingToken: 1, mode: 'exclusive' as const }];
   return { name, held: true, mode: 'exclusive' as const, holders, queueLength: 0, ...more };
 }
@@ -27,7 +32,6 @@ test.each([
   ['sort=left', 'job-10 job-9 Job-2'],
   ['sort=-waiting', 'job-9 Job-2 job-10'],
   ['mode=shared', 'job-10'],
-  ['waiters=true&sort=waiting', 'Job-2 job-9'],
   ['sort=-constructor&mode=x&waiters=1&page=-1', 'Job-2 job-9 job-10'],
 ])('?%s lists %s', (query, names) => {
   expect(arrange(LOCKS, view(query)).map(({ name }) => name)).toEqual(names.split(' '));

@@ -5,7 +5,7 @@ import { exportJWK, generateKeyPair, SignJWT } from 'jose';
 import type { Browser, Page, Route } from 'playwright-core';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { Holdfast, type Lock } from '../../src/client/index.ts';
-import type { Activity, ClusterActivity } from '../../src/console/state/responses.ts';
+import type { ProcessActivity, ClusterActivity } from '../../src/protocol/responses.ts';
 import { makeKey } from '../../src/platform/config/access/keys.ts';
 import { openChromium } from '../../harness/servers/programs/chromium.ts';
 import { type HoldfastServer, startHoldfast, temporaryFolder } from '../../harness/servers/holdfast.ts';
@@ -99,7 +99,10 @@ function openPage(hash: string, url = server.url): Promise<Page> {
 }
 
 /** Changes the activity counters that the page receives, so that health does not depend on this machine's speed. */
-async function editActivity(page: Page, change: (activity: Activity) => Partial<Activity>): Promise<void> {
+async function editActivity(
+  page: Page,
+  change: (activity: ProcessActivity) => Partial<ProcessActivity>,
+): Promise<void> {
   await page.route('**/v1/activity?*', async (route) => {
     // The page may be closed while the request is under way.
     const response = await route.fetch().catch(() => undefined);
@@ -110,7 +113,10 @@ async function editActivity(page: Page, change: (activity: Activity) => Partial<
 }
 
 /** Counters in which all requests took as long as the histogram's `bucket`, and no commit was slow. */
-function withLatency({ latencies = [], shards = [] }: Activity, bucket: number): Partial<Activity> {
+function withLatency(
+  { latencies = [], shards = [] }: ProcessActivity,
+  bucket: number,
+): Partial<ProcessActivity> {
   const total = latencies.reduce((sum, count) => sum + count, 0);
   return {
     latencies: latencies.map((_, i) => (i === bucket ? total : 0)),

@@ -44,6 +44,9 @@ const PURE_PLATFORM = [
   'platform/tables/table-hash',
 ];
 
+/** Clients of the HTTP API import only types from these. */
+const RESPONSE_TYPES = ['platform/metrics/activity-fields', 'protocol/claim-fields', 'protocol/responses'];
+
 /**
  * Narrows LAYERS: what each module of src/ may import besides its own files. A module is a folder or a
  * file that has a row here, and a file belongs to the most specific module that contains it.
@@ -56,7 +59,7 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
 
   // Pure: the caller passes the time, and there is no I/O.
   lock: PURE_PLATFORM,
-  protocol: [...PURE_PLATFORM, 'platform/text-writer'],
+  protocol: [...PURE_PLATFORM, 'platform/metrics/activity-fields', 'platform/text-writer'],
 
   // The interface, the key schema that is built on it, and the engines behind it.
   'storage/pager': [],
@@ -97,6 +100,7 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     'cluster',
     'lock/journal',
     'platform',
+    'protocol/responses',
     'storage',
     'worker/channel',
     'worker/ownership/takeover',
@@ -126,7 +130,7 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   'client/redlock': ['client'],
   'client/testing': ['client'],
   // Runs in browsers, and calls the service as any other client does. It imports only types.
-  console: ['protocol/claim-fields'],
+  console: [...RESPONSE_TYPES],
 
   // Client commands start quickly, so they load nothing of the server.
   'cli/client': [
@@ -136,18 +140,44 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     'client',
     'platform/config/error',
     'platform/duration',
+    ...RESPONSE_TYPES,
   ],
   'cli/client/seen-plans': ['cli/client', 'platform/limits'],
   // Loaded only for `holdfast shards`, which must read a shards file as the server does.
-  'cli/client/shards': ['cli', 'client', 'platform/config/error', 'platform/config/shards'],
+  'cli/client/shards': [
+    'cli',
+    'client',
+    'platform/config/error',
+    'platform/config/shards',
+    ...RESPONSE_TYPES,
+  ],
   // Checks each system with the code that the server uses for it.
   'cli/doctor': ['api', 'audit', 'cli', 'cluster', 'platform', 'storage', 'worker'],
   // These create a cluster, or accept shards, with the server's code, while no server runs.
   'cli/maintenance/init': ['cli', 'cluster/admin', 'platform', 'storage'],
   'cli/maintenance/restore': ['cli', 'cluster/admin', 'platform', 'storage'],
-  cli: ['audit', 'cli', 'client', 'lock/journal/codec', 'lock/journal/dump', 'main', 'platform', 'storage'],
+  cli: [
+    'audit',
+    'cli',
+    'client',
+    'lock/journal/codec',
+    'lock/journal/dump',
+    'main',
+    'platform',
+    'protocol/responses',
+    'storage',
+  ],
 
-  main: ['api', 'audit', 'cluster', 'platform', 'protocol/keyed-token', 'storage', 'worker/channel'],
+  main: [
+    'api',
+    'audit',
+    'cluster',
+    'platform',
+    'protocol/keyed-token',
+    'protocol/responses',
+    'storage',
+    'worker/channel',
+  ],
 };
 
 /**

@@ -72,7 +72,7 @@ test('describes waiting, forced release and sessions', () => {
   const lock = document.paths['/v1/locks/{name}'];
   const named = (call: Call): string[] =>
     (call.parameters ?? []).map(({ name, required }) => (required === true ? `${name}!` : name));
-  expect(named(lock.post)).toEqual(['Idempotency-Key']);
+  expect(named(lock.post)).toEqual(['Idempotency-Key', 'Holdfast-Standby']);
   expect(named(lock.put)).toEqual(['Holdfast-Lock-Token!']);
   expect(named(lock.delete)).toEqual(['Holdfast-Lock-Token', 'outcome', 'force', 'reason', 'fencingToken']);
   const { properties } = document.components.schemas.AcquireBody;

@@ -12,19 +12,9 @@ import type { Outages } from '../../cluster/routing/outages.ts';
 import type { HealthMonitor } from './monitor.ts';
 import type { ShardsPlan } from '../../storage/slots/shards-plan.ts';
 import { PendingWork } from './pending-work.ts';
-import type { ResourceUse } from '../../platform/metrics/space.ts';
+import type { ResourceUse } from '../../platform/metrics/activity-fields.ts';
+import type { Cluster, Owner, Process, Shard } from '../../protocol/responses.ts';
 import { readinessBody, startingDetail } from './readiness.ts';
-
-interface OwnerReport {
-  readonly process: string | undefined;
-  readonly address: string | undefined;
-  /** The number of the worker. */
-  readonly lane: number;
-  readonly state: string;
-  readonly slots: number;
-  /** The process that has a current copy of these slots. */
-  readonly standby: string | null;
-}
 
 type Access = Pick<HealthMonitor, 'cutOff' | 'isConnecting' | 'update'>;
 
@@ -155,7 +145,7 @@ export class ClusterView {
     };
   }
 
-  report(gateways?: GatewayList): string {
+  report(gateways: GatewayList = { gateways: [] }): string {
     const shares = this.routing.shares();
     const shards = this.shards.flatMap(({ name, engine, weight }, i) => {
       if (name === '') return [];
@@ -181,14 +171,14 @@ export class ClusterView {
       pending: this.pending.report(),
       upgrade: { final: this.routing.upgrade.isFinal, detail: this.upgradeDetail() },
       cutOff: this.access.cutOff?.reason,
-    });
+    } satisfies Cluster);
   }
 
   private get names(): string[] {
     return this.shards.map(({ name }) => name).filter((name) => name !== '');
   }
 
-  private ownerOf({ here, term, worker, slots }: OwnerShare): OwnerReport {
+  private ownerOf({ here, term, worker, slots }: OwnerShare): Owner {
     const { id, address } = this.identity;
     return {
       process: here ? id : term?.process,
@@ -201,10 +191,10 @@ export class ClusterView {
   }
 
   /** All processes with a living term. This process comes first, even without a term, unless it is a gateway. */
-  private processes(): object[] {
+  private processes(): Process[] {
     const { id, address, version, commit, isGateway } = this.identity;
     const links = this.links();
-    const processes = new Map<string, object>();
+    const processes = new Map<string, Process>();
     if (!isGateway) processes.set(id, { id, address, version, commit, self: true });
     for (const { info } of this.routing.map.living()) {
       if (processes.has(info.process)) continue;
@@ -226,7 +216,7 @@ export class ClusterView {
    * up: all workers that use the shard reach it; degraded: some do; down: none does;
    * unknown: no worker has reported yet.
    */
-  private stateOf(shard: string): 'up' | 'degraded' | 'down' | 'unknown' {
+  private stateOf(shard: string): Shard['state'] {
     const states = (this.states.get(shard) ?? []).filter((state) => state !== undefined);
     const up = states.filter((state) => state.up).length;
     if (states.length === 0) return 'unknown';

@@ -2,22 +2,12 @@
 import type { OwnerMap } from '../../cluster/routing/owner-map.ts';
 import type { Routing } from '../../cluster/routing/routing.ts';
 import type { ShardSettings } from '../../platform/config/shards.ts';
+import type { Pending } from '../../protocol/responses.ts';
 import { candidates } from '../../storage/slots/placement/candidates.ts';
 import { TargetOwners } from '../../storage/slots/placement/placement.ts';
 import { Successors } from '../../storage/slots/placement/successors.ts';
 import type { TermRecord } from '../../storage/slots/records.ts';
 import { type ShardsPlan, weightIn, weightsInEffect } from '../../storage/slots/shards-plan.ts';
-
-interface Pending {
-  /** Slots without a living owner. */
-  takeovers: number;
-  /** Slots whose owner will hand them over. */
-  handovers: number;
-  /** By process: the slots that it would take over, and has no current copy of. */
-  readonly copies: Record<string, number>;
-  /** By process: its state, unless that is `serving`. */
-  readonly states: Record<string, string>;
-}
 
 /** The rules that the workers of one shard follow. */
 interface Rules {

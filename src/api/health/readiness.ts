@@ -1,7 +1,8 @@
 /** Says why a process is not ready. */
 import type { Outages } from '../../cluster/routing/outages.ts';
 import type { UnownedGroup } from '../../cluster/routing/unowned-slots.ts';
-import { FILLING_RATIO, type ResourceUse } from '../../platform/metrics/space.ts';
+import type { ResourceUse } from '../../platform/metrics/activity-fields.ts';
+import { FILLING_RATIO } from '../../platform/metrics/space.ts';
 
 /** The body of `/readyz`. The path needs no key, so the body gives reasons but no details. */
 export function readinessBody(

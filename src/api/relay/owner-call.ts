@@ -1,6 +1,6 @@
 /** Sends one call over the link to an owner (protocol/binary/queries.ts). */
 import { codeOfWire } from '../../platform/errors.ts';
-import { readActivity } from '../../protocol/binary/activity.ts';
+import { readJsonResponse } from '../../protocol/binary/json-response.ts';
 import { queryOp } from '../../protocol/binary/queries.ts';
 import { OpResponse, readResponse } from '../../protocol/binary/response.ts';
 import type { TermInfo } from '../../worker/channel/messages.ts';
@@ -37,7 +37,7 @@ export function callOwner(
       responses: (source, at) => {
         const response = new OpResponse();
         readResponse(source, at, response);
-        if (response.code === 0) resolve(readActivity(response));
+        if (response.code === 0) resolve(readJsonResponse<object>(response)!);
         else fail(codeOfWire(response.code));
       },
       reject: (_id, code) => fail(code),

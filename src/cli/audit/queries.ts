@@ -14,7 +14,8 @@ import {
 } from '../../audit/archive/postgres/queries.ts';
 import { reasonOf } from '../../audit/archive/retries.ts';
 import { type AtFlags, history, type HistoryFlags, latestTime, showHolders, who } from '../client/history.ts';
-import { holdersAt, type HoldersAt, type ShownEvent, type Trail } from '../client/holders-at.ts';
+import { holdersAt, type HoldersAt, type Trail } from '../client/holders-at.ts';
+import type { ShownEvent } from '../../protocol/responses.ts';
 import { quoted } from '../client/text.ts';
 import { CommandError, Exit } from '../exit.ts';
 import { combine, needsSpans } from './clusters.ts';

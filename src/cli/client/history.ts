@@ -1,22 +1,16 @@
 /** `holdfast audit history` and `who`: queries of a service's audit log. */
 import type { LockState } from '../../client/protocol/response.ts';
 import { queryOf, readJson } from '../../client/transport/reading.ts';
+import type { Events, ShownEvent } from '../../protocol/responses.ts';
 import { CommandError, Exit } from '../exit.ts';
-import { type HeldClaim, holdersAt, type HoldersAt, type ShownEvent, type Trail } from './holders-at.ts';
+import { type HeldClaim, holdersAt, type HoldersAt, type Trail } from './holders-at.ts';
 import { isTerminal, type Row, writeJson, writeTable } from './output.ts';
 import { withinRateLimit } from './rate-limit.ts';
 import { readLock } from './read-lock.ts';
 import { serversOf, type ServiceFlags } from './service.ts';
 import { printable, quoted, showDuration } from './text.ts';
 
-interface Page {
-  readonly events: readonly ShownEvent[];
-  readonly nextCursor?: string;
-  /** How far the log has followed the lock's slot. */
-  readonly revision?: number;
-}
-
-type ReadPage = (query: string) => Promise<Page>;
+type ReadPage = (query: string) => Promise<Events>;
 
 interface Selection extends Partial<Pick<HistoryFlags, 'limit' | 'from' | 'to'>> {
   readonly principal?: string;
@@ -107,7 +101,7 @@ function trailOf(read: ReadPage): Pick<Trail, 'events' | 'eventsFrom' | 'eventsU
   async function* eventsUpTo(to: string | undefined): AsyncIterable<ShownEvent> {
     let cursor: string | undefined;
     do {
-      const page: Page = await read(queryOf({ to, limit: to === undefined ? PAGE : 1, cursor }));
+      const page: Events = await read(queryOf({ to, limit: to === undefined ? PAGE : 1, cursor }));
       for (const event of page.events) cursors.set(event, cursor);
       yield* page.events;
       if (page.events.length > 0) to = undefined;
@@ -126,7 +120,7 @@ async function* eventsOf(read: ReadPage, selection: Selection): AsyncIterable<Sh
   const { principal, from, to } = selection;
   let { cursor, limit: missing = Infinity } = selection;
   do {
-    const page: Page = await read(queryOf({ principal, from, to, limit: Math.min(PAGE, missing), cursor }));
+    const page: Events = await read(queryOf({ principal, from, to, limit: Math.min(PAGE, missing), cursor }));
     yield* page.events;
     missing -= page.events.length;
     cursor = page.nextCursor;

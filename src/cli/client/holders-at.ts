@@ -12,31 +12,9 @@
  * If many events have followed that time, the search begins shortly after it instead of at the present. Only a
  * semaphore or shared lock can need everything since then, because no event lists all its holders.
  */
+import type { ShownEvent } from '../../protocol/responses.ts';
 
-export interface Claim {
-  readonly fencingToken?: number;
-  /** Absent for an exclusive claim. */
-  readonly mode?: string | undefined;
-  readonly limit?: number | undefined;
-  /** Absent for a single permit. */
-  readonly permits?: number | undefined;
-  readonly owner?: string | undefined;
-  readonly principal?: string | undefined;
-}
-
-/** The fields of an audit event that the commands use (docs/reference/audit-events.md). */
-export interface ShownEvent extends Claim {
-  readonly time: string;
-  readonly event: string;
-  readonly number: number;
-  readonly lock?: string;
-  readonly address?: string;
-  readonly ttlMs?: number;
-  readonly heldMs?: number;
-  readonly by?: string;
-  readonly firing?: string;
-  readonly why?: string;
-}
+export type Claim = Pick<ShownEvent, 'fencingToken' | 'mode' | 'limit' | 'permits' | 'owner' | 'principal'>;
 
 export interface Trail {
   /** The events of one lock and the gaps of its slot, newest first. */

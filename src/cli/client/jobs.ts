@@ -5,6 +5,7 @@ import { callHttp } from '../../client/transport/http.ts';
 import { changedPathMessage, wellFormed } from '../../client/transport/lock-path.ts';
 import { queryOf, readJson } from '../../client/transport/reading.ts';
 import { rejectionOf } from '../../client/transport/socket.ts';
+import type { Firing, JobFirings, JobList } from '../../protocol/responses.ts';
 import { CommandError, Exit } from '../exit.ts';
 import type { Layout } from './fitting.ts';
 import { isTerminal, printHint, type Row, writeJson, writeTable } from './output.ts';
@@ -16,27 +17,8 @@ export interface SkipFlags extends ServiceFlags {
   readonly keep?: number;
 }
 
-interface Firing {
-  readonly key: string;
-  readonly outcome: string;
-  readonly skipped: boolean;
-  readonly owner: string;
-  readonly startedAt: string;
-  readonly endedAt: string | null;
-  readonly attempts: number;
-}
-
 interface Page {
-  readonly nextCursor?: string;
-}
-
-interface JobsPage extends Page {
-  readonly jobs: readonly { readonly name: string; readonly last: Firing }[];
-}
-
-interface FiringsPage extends Page {
-  readonly name: string;
-  readonly firings: readonly Firing[];
+  readonly nextCursor?: string | undefined;
 }
 
 const PAGE = 1_000;
@@ -45,8 +27,8 @@ const HEADER: Row = ['KEY', 'OUTCOME', 'OWNER', 'STARTED', 'TOOK', 'ATTEMPTS'];
 const LAYOUT: Layout = { text: ['NAME', 'KEY', 'OWNER'], optional: ['ATTEMPTS', 'TOOK', 'OWNER'] };
 
 export async function ls(prefix: string | undefined, flags: ServiceFlags): Promise<void> {
-  const jobs: JobsPage['jobs'][number][] = [];
-  for await (const page of new JobRoutes(flags).pages<JobsPage>('/v1/jobs', prefix)) jobs.push(...page.jobs);
+  const jobs: JobList['jobs'][number][] = [];
+  for await (const page of new JobRoutes(flags).pages<JobList>('/v1/jobs', prefix)) jobs.push(...page.jobs);
   if (flags.json) return writeJson({ jobs });
   if (jobs.length === 0) return printHint('No job has a record.');
   const rows = jobs
@@ -58,7 +40,7 @@ export async function ls(prefix: string | undefined, flags: ServiceFlags): Promi
 export async function show(name: string, flags: ServiceFlags): Promise<void> {
   const firings: Firing[] = [];
   const routes = new JobRoutes(flags);
-  for await (const page of routes.pages<FiringsPage>(pathOf(name)))
+  for await (const page of routes.pages<JobFirings>(pathOf(name)))
     firings.push(...routes.firingsIn(page, name));
   if (flags.json) writeJson({ name, firings });
   else if (firings.length === 0) printHint(`${quoted(name)} has no records.`);
@@ -119,7 +101,7 @@ class JobRoutes {
   }
 
   /** @throws HoldfastError if the page is about another job */
-  firingsIn(page: FiringsPage, name: string): readonly Firing[] {
+  firingsIn(page: JobFirings, name: string): readonly Firing[] {
     if (page.name !== name) throw badRequest(changedPathMessage(this.server.url, name));
     return page.firings;
   }

@@ -5,6 +5,7 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { CommandError, Exit } from '../exit.ts';
 import { choice, integer } from '../flag-values.ts';
+import type { BlockedFlags } from './blocked.ts';
 import type { AcquireFlags, RenewFlags } from './claims.ts';
 import type { SkipFlags } from './jobs.ts';
 import type { RunFlags } from './run/run.ts';
@@ -32,6 +33,7 @@ export function addClientCommands(program: Command): void {
   addGetAndList(program);
   addWatchAndVerify(program);
   addTop(program);
+  addBlocked(program);
   addForceRelease(program);
   addJobs(program);
   addShards(program);
@@ -149,7 +151,7 @@ function addGetAndList(program: Command): void {
   clientCommand(
     program,
     'get <lock>',
-    'show who holds a lock',
+    'show who holds a lock, and who waits for it',
     `
 holdfast get deploy
 holdfast get --json deploy | jq .held`,
@@ -209,6 +211,22 @@ holdfast top --json --prefix order-      # once`,
       new Option('--interval <duration>', 'refresh interval').argParser(duration(100)).default(2_000, '2s'),
     )
     .action((flags: TopFlags) => respond(flags, async () => (await import('./top.ts')).top(flags)));
+}
+
+function addBlocked(program: Command): void {
+  clientCommand(
+    program,
+    'blocked [prefix]',
+    'show who waits for whom, longest wait first, and possible deadlocks',
+    `
+holdfast blocked
+holdfast blocked --json | jq .cycles`,
+  )
+    .option('--limit <count>', 'the most locks to show (default: 100)', integer(1, 1_000))
+    .option('--standbys', 'also show the followers of elections and the standbys of jobs')
+    .action((prefix: string | undefined, flags: BlockedFlags) =>
+      respond(flags, async () => (await import('./blocked.ts')).blocked(prefix, flags)),
+    );
 }
 
 function addForceRelease(program: Command): void {

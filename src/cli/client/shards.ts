@@ -6,6 +6,7 @@ import { createInterface } from 'node:readline/promises';
 import { setTimeout as pause } from 'node:timers/promises';
 import { callHttp } from '../../client/transport/http.ts';
 import { readShardsRequest } from '../../platform/config/shards.ts';
+import type { ShardRestored, ShardsPlanned, ShardsStatus, Unowned } from '../../protocol/responses.ts';
 import { CommandError, Exit } from '../exit.ts';
 import { isTerminal, type Row, printHint, writeJson, writeTable } from './output.ts';
 import { SeenPlan } from './seen-plans.ts';
@@ -35,63 +36,6 @@ export interface RestoredFlags extends ServiceFlags {
   readonly unnoticed?: boolean;
 }
 
-interface Moves {
-  readonly from: string;
-  readonly to: string;
-  readonly slots: number;
-  readonly locks: number;
-  readonly bytes: number;
-}
-
-interface Planned {
-  readonly notes: readonly string[];
-  readonly version: number;
-  readonly moves: readonly Moves[];
-  readonly slotsToMove: number;
-  readonly expectedMs: number;
-  readonly obstacles: readonly string[];
-  readonly weights?: Readonly<Record<string, number>>;
-}
-
-interface Status {
-  readonly cluster: string;
-  readonly unowned: readonly Unowned[];
-  readonly version: number;
-  readonly at: string;
-  readonly by: string;
-  readonly paused: boolean;
-  readonly movesPerSecond: number;
-  readonly slotsToMove: number;
-  readonly obstacles: readonly string[];
-  readonly shards: readonly {
-    readonly name: string;
-    readonly engine: string;
-    readonly weight: number;
-    readonly slots: number;
-    readonly locks?: number;
-    readonly waiters?: number;
-    readonly bytes?: number;
-    readonly changesPerSecond?: number;
-    readonly detail?: string;
-  }[];
-}
-
-/** Slots that have had no owner for longer than a failover takes. */
-interface Unowned {
-  readonly shard?: string;
-  readonly slots: number;
-  readonly forMs: number;
-  readonly detail: string;
-}
-
-/** The response to declaring a shard lost or restored. */
-interface Accepted {
-  readonly slots: number;
-  readonly waitMs: number;
-  readonly waitFrom?: 'stated' | 'noted' | 'unnoted';
-  readonly paused?: boolean;
-}
-
 const FILE_DEFAULT = 'shards.yaml';
 const CHANGED_ADVICE = 'look at holdfast shards status, and run holdfast shards plan before the next apply';
 const POLL_MS = 500;
@@ -117,7 +61,7 @@ export async function status(flags: ShardsFlags): Promise<void> {
   printHint(`\n${sentenceOf(now)}`);
 }
 
-function stateOf(name: string, { unowned }: Status): string {
+function stateOf(name: string, { unowned }: ShardsStatus): string {
   const slots = unowned.reduce((sum, group) => sum + (group.shard === name ? group.slots : 0), 0);
   return slots === 0 ? 'ok' : `${slots} slots without an owner`;
 }
@@ -165,7 +109,7 @@ export async function apply(flags: ShardsFlags): Promise<void> {
   const wanted = { ...content, movesPerSecond: flags.rate, version };
   const planned = await requestPlan(flags, wanted);
   if (!flags.json) printPlan(planned);
-  const applied = await request<Status>(flags, 'POST', '/apply', {
+  const applied = await request<ShardsStatus>(flags, 'POST', '/apply', {
     ...wanted,
     acceptAuditGap: flags.acceptAuditGap,
   });
@@ -182,12 +126,12 @@ export async function apply(flags: ShardsFlags): Promise<void> {
 }
 
 export async function pauseMoves(flags: ShardsFlags): Promise<void> {
-  report(flags, await request<Status>(flags, 'POST', '/pause', {}));
+  report(flags, await request<ShardsStatus>(flags, 'POST', '/pause', {}));
 }
 
 export async function startMoves(call: 'resume' | 'undo', flags: ShardsFlags): Promise<void> {
   const rate = flags.rate === undefined ? {} : { movesPerSecond: flags.rate };
-  const begun = await request<Status>(flags, 'POST', `/${call}`, rate);
+  const begun = await request<ShardsStatus>(flags, 'POST', `/${call}`, rate);
   report(flags, await follow(flags, begun, begun.slotsToMove));
 }
 
@@ -195,7 +139,7 @@ export async function startMoves(call: 'resume' | 'undo', flags: ShardsFlags): P
 export async function restored(name: string, flags: RestoredFlags): Promise<void> {
   const { longestTtl: longestTtlMs, acceptTwoHolders, unnoticed } = flags;
   const body = { shard: name, longestTtlMs, acceptTwoHolders, unnoticed };
-  const done = await request<Accepted>(flags, 'POST', '/restored', body);
+  const done = await request<ShardRestored>(flags, 'POST', '/restored', body);
   if (flags.json) return writeJson(done);
   const when =
     done.waitMs === 0
@@ -219,7 +163,7 @@ async function declareLost(name: string, flags: ShardsFlags): Promise<void> {
       `nothing was done: type the name of the shard, or confirm with --yes ${name}`,
     );
   const body = { shard: name, longestTtlMs: flags.longestTtl };
-  const done = await request<Accepted>(flags, 'POST', '/lost', body);
+  const done = await request<ShardRestored>(flags, 'POST', '/lost', body);
   if (flags.json) return writeJson(done);
   process.stdout.write(
     `Shard ${name} has ${done.slots} slots again, without locks. They will be served in ${showDuration(done.waitMs)}, when no lost lock can still be held.${reasonOf(done)}\n`,
@@ -227,7 +171,7 @@ async function declareLost(name: string, flags: ShardsFlags): Promise<void> {
 }
 
 /** Explains the length of the wait before the shard is served. */
-function reasonOf({ waitFrom }: Accepted): string {
+function reasonOf({ waitFrom }: ShardRestored): string {
   if (waitFrom === 'noted') return ' No other shard has recorded a longer TTL.';
   if (waitFrom !== 'unnoted') return '';
   return ' The wait is this long because some TTLs of the last day were not recorded. If you know the longest one, run this again with --longest-ttl.';
@@ -249,11 +193,11 @@ function fileOf({ shards }: ShardsFlags): string {
   return shards ?? (process.env['HOLDFAST_SHARDS'] || FILE_DEFAULT);
 }
 
-function seenPlanOf(flags: ShardsFlags, { cluster }: Status): SeenPlan {
+function seenPlanOf(flags: ShardsFlags, { cluster }: ShardsStatus): SeenPlan {
   return new SeenPlan(cluster, fileOf(flags));
 }
 
-function printPlan({ moves, slotsToMove, expectedMs, obstacles }: Planned): void {
+function printPlan({ moves, slotsToMove, expectedMs, obstacles }: ShardsPlanned): void {
   if (slotsToMove === 0) return printHint('All slots are where they should be.');
   writeTable({
     header: ['FROM', 'TO', 'SLOTS', 'LOCKS', 'SIZE'],
@@ -275,7 +219,7 @@ function printPlan({ moves, slotsToMove, expectedMs, obstacles }: Planned): void
  * @param begun the state right after this command's change
  * @param all the number of slots that had to move in that state
  */
-async function follow(flags: ShardsFlags, begun: Status, all: number): Promise<Status> {
+async function follow(flags: ShardsFlags, begun: ShardsStatus, all: number): Promise<ShardsStatus> {
   if (flags.detach) return begun;
   let reportAt = performance.now() + PATIENCE_MS;
   for (;;) {
@@ -295,7 +239,7 @@ async function follow(flags: ShardsFlags, begun: Status, all: number): Promise<S
   }
 }
 
-function weightsText({ shards }: Status): string {
+function weightsText({ shards }: ShardsStatus): string {
   const used = shards.filter(({ weight }) => weight > 0);
   return used
     .map(({ name, weight }) => `${name} ${weight}`)
@@ -303,7 +247,7 @@ function weightsText({ shards }: Status): string {
     .join();
 }
 
-function replaced({ by, version, at }: Status): CommandError {
+function replaced({ by, version, at }: ShardsStatus): CommandError {
   const message = `${by === '' ? 'somebody' : by} has changed the weights while slots were moving (version ${version}, ${at})`;
   return new CommandError(Exit.notAcquired, message, { cause: { code: 'shards_changed' } });
 }
@@ -314,12 +258,12 @@ function barOf(done: number, all: number): string {
   return `[${'#'.repeat(filled)}${'.'.repeat(BAR_CHARACTERS - filled)}] ${done} of ${all} slots`;
 }
 
-function report(flags: ShardsFlags, now: Status): void {
+function report(flags: ShardsFlags, now: ShardsStatus): void {
   if (flags.json) writeJson(now);
   else process.stdout.write(`${isTerminal() ? '\r\u001b[K' : ''}${sentenceOf(now)}\n`);
 }
 
-function sentenceOf({ version, slotsToMove, paused, movesPerSecond, obstacles }: Status): string {
+function sentenceOf({ version, slotsToMove, paused, movesPerSecond, obstacles }: ShardsStatus): string {
   if (version === 0) return 'The shards have not changed since the cluster was created.';
   if (slotsToMove === 0) return 'All slots are where they should be.';
   if (paused) return `${slotsToMove} slots have yet to move; paused (holdfast shards resume).`;
@@ -331,11 +275,11 @@ function showBytes(bytes: number): string {
   return bytes < 1024 * 1024 ? `${Math.ceil(bytes / 1024)} KiB` : `${(bytes / 1024 / 1024).toFixed(1)} MiB`;
 }
 
-function readStatus(flags: ServiceFlags, query: string): Promise<Status> {
+function readStatus(flags: ServiceFlags, query: string): Promise<ShardsStatus> {
   return request(flags, 'GET', query);
 }
 
-function requestPlan(flags: ServiceFlags, wanted: object): Promise<Planned> {
+function requestPlan(flags: ServiceFlags, wanted: object): Promise<ShardsPlanned> {
   return request(flags, 'POST', '/plan', wanted);
 }
 

@@ -1,10 +1,12 @@
 /** `holdfast get`, `ls`, `watch`, `verify` and `force-release`. */
 import { CommandError, Exit } from '../exit.ts';
+import type { LockState } from '../../protocol/responses.ts';
 import type { Layout } from './fitting.ts';
-import { type ListedLock, lockPages } from './lock-pages.ts';
+import { lockPages } from './lock-pages.ts';
 import { isTerminal, type Row, terminalWidth, writeJson, writeTable } from './output.ts';
-import { openClient, type ServiceFlags } from './service.ts';
-import { type Held, quoted, showDuration, showHeld } from './text.ts';
+import { readLock } from './read-lock.ts';
+import { noticeLine, openClient, type ServiceFlags } from './service.ts';
+import { quoted, showDuration, showHeld, showOwner, showWaited } from './text.ts';
 
 export interface ListFlags extends ServiceFlags {
   readonly owner?: string;
@@ -24,6 +26,12 @@ export interface VerifyFlags extends ServiceFlags {
 
 const HEADER: Row = ['NAME', 'MODE', 'OWNER', 'FENCING TOKEN', 'EXPIRES IN', 'WAITING'];
 const LAYOUT: Layout = { text: ['NAME', 'OWNER'], optional: ['FENCING TOKEN', 'MODE', 'EXPIRES IN'] };
+const GET_HEADER: Row = [...HEADER, 'FOR', 'PRINCIPAL'];
+/** A forced release needs the fencing token, so `get` keeps it longest. */
+const GET_LAYOUT: Layout = {
+  text: [...LAYOUT.text, 'PRINCIPAL'],
+  optional: ['WAITING', 'NAME', 'EXPIRES IN', 'PRINCIPAL', 'FENCING TOKEN'],
+};
 const LS_HEADER: Row = [...HEADER, 'HELD FOR'];
 /** `watch` drops the name first, because the user typed it. */
 const WATCH_LAYOUT: Layout = { ...LAYOUT, optional: ['NAME', ...LAYOUT.optional] };
@@ -40,18 +48,18 @@ export function rowsOf({
   queueLength,
   delayEndsInMs,
   sessionOwners,
-}: ListedLock): Row[] {
+}: Omit<LockState, 'revision' | 'source' | 'ageMs'>): Row[] {
   const waiting = String(queueLength);
   if (holders.length === 0 && delayEndsInMs !== undefined)
     return [[name, 'delayed', '', '', showDuration(delayEndsInMs), waiting]];
   const taken = holders.reduce((sum, { permits = 1 }) => sum + permits, 0);
   const kind = limit === undefined ? (mode ?? 'free') : `${mode} ${taken}/${limit}`;
   if (holders.length === 0) return [[name, kind, '', '', '', waiting]];
-  return holders.map(({ owner, fencingToken, expiresInMs }) => {
+  return holders.map(({ fencingToken, expiresInMs, ...holder }) => {
     return [
       name,
       kind,
-      owner || (sessionOwners?.[fencingToken] ?? ''),
+      showOwner(holder) || (sessionOwners?.[fencingToken] ?? ''),
       String(fencingToken),
       showDuration(expiresInMs),
       waiting,
@@ -60,14 +68,36 @@ export function rowsOf({
 }
 
 /** A list has the time of each lock's oldest holder, which is the first. */
-function listedRows(lock: ListedLock & Partial<Held>): Row[] {
+function listedRows(lock: LockState): Row[] {
   return rowsOf(lock).map((row, i) => [...row, i === 0 ? showHeld(lock) : '']);
 }
 
 export async function get(name: string, flags: ServiceFlags): Promise<void> {
-  const state = await openClient(flags).get(name);
-  if (flags.json) writeJson(state);
-  else writeTable({ header: HEADER, rows: rowsOf(state), layout: LAYOUT });
+  const state = await readLock<LockState>(name, '?waiters=true', flags);
+  if (flags.json) return writeJson(state);
+  const { holders, waiters = [], queueLength } = state;
+  const rows = [
+    ...rowsOf(state).map((row, i) => [...row, showHeld(holders[i] ?? {}), holders[i]?.principal ?? '']),
+    ...waiters.map((waiter) => {
+      const cells = [
+        name,
+        waiter.standby ? 'standby' : 'waiting',
+        showOwner(waiter),
+        '',
+        '',
+        String(queueLength),
+      ];
+      return [...cells, showWaited(waiter), waiter.principal ?? ''];
+    }),
+  ];
+  const end = rows.some((row) => row.at(-1) !== '') ? undefined : -1;
+  writeTable({
+    header: GET_HEADER.slice(0, end),
+    rows: rows.map((row) => row.slice(0, end)),
+    layout: GET_LAYOUT,
+  });
+  if (queueLength > waiters.length)
+    process.stderr.write(noticeLine(`${queueLength - waiters.length} more waiters are not shown`));
 }
 
 export async function ls(prefix: string | undefined, flags: ListFlags): Promise<void> {

@@ -3,6 +3,8 @@
  * sequences that move the cursor or reverse the reading direction.
  */
 import { DURATION_UNITS } from '../../platform/duration.ts';
+import type { Held, Waiter } from '../../protocol/claim-fields.ts';
+import type { LockHolder } from '../../protocol/responses.ts';
 
 /** Control characters, line separators, and marks that change the direction of what follows. */
 const UNPRINTABLE = /[\p{Cc}\p{Cs}\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]/gu;
@@ -47,12 +49,26 @@ export function showDuration(ms: number): string {
   return parts.slice(0, 2).join('');
 }
 
-export interface Held {
-  readonly heldMs: number;
-  /** The server doesn't know when the lock was granted. */
-  readonly heldAtLeast?: boolean;
+export function showOwner({ owner, ownerUnknown }: Pick<Waiter, 'owner' | 'ownerUnknown'>): string {
+  return ownerUnknown ? '(unknown)' : owner;
 }
 
-export function showHeld({ heldMs, heldAtLeast }: Partial<Held>): string {
+export function showWaited({ waitedMs, waitedAtLeast }: Waiter): string {
+  return showHeld({ heldMs: waitedMs, heldAtLeast: waitedAtLeast }) || 'reconnecting';
+}
+
+const LACKING: Readonly<Record<string, string>> = {
+  slots: 'some slots are changing owners, or have not been searched yet',
+  waiters: 'some waiters are reconnecting',
+  sessions: 'the owners of some sessions could not be read',
+};
+
+/** Explains the field `missing` of a report. */
+export function showMissing(missing: readonly string[]): string {
+  const reasons = missing.map((one) => LACKING[one] ?? `process ${one} did not respond`);
+  return `incomplete: ${printable(reasons.join('; '))}`;
+}
+
+export function showHeld({ heldMs, heldAtLeast }: Pick<LockHolder, keyof Held>): string {
   return heldMs === undefined ? '' : `${heldAtLeast ? 'at least ' : ''}${showDuration(heldMs)}`;
 }

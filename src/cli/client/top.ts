@@ -1,11 +1,11 @@
 /** `holdfast top`: the locks that are most contended, held longest, or acquired most often. */
 import { setTimeout as pause } from 'node:timers/promises';
-import type { Holder } from '../../client/index.ts';
 import { queryOf, readJson } from '../../client/transport/reading.ts';
+import type { BusyLock, Top } from '../../protocol/responses.ts';
 import { clipped, type Layout } from './fitting.ts';
 import { isTerminal, type Row, terminalWidth, textOf, writeJson, writeTable } from './output.ts';
-import { serversOf, type ServiceFlags } from './service.ts';
-import { type Held, showHeld } from './text.ts';
+import { noticeLine, serversOf, type ServiceFlags } from './service.ts';
+import { showHeld, showMissing } from './text.ts';
 
 export interface TopFlags extends ServiceFlags {
   readonly sort: keyof typeof BY;
@@ -14,27 +14,14 @@ export interface TopFlags extends ServiceFlags {
   readonly interval: number;
 }
 
-/** A lock of `/v1/top`. */
-interface BusyLock extends Held {
-  readonly name: string;
-  /** `waited` and `taken` count the last `windowMs`. */
-  readonly waited: number;
-  readonly taken: number;
-  readonly queueLength: number;
-  readonly holders: readonly Holder[];
-}
-
-interface Busiest {
-  readonly windowMs: number;
-  readonly locks: readonly BusyLock[];
-  /** Processes that did not respond. */
-  readonly missing: readonly string[];
-}
-
 /** A row of the table. */
 interface Shown extends BusyLock {
   readonly mode: string | undefined;
   readonly changesPerSecond: number;
+}
+
+interface Found extends Pick<Top, 'missing'> {
+  readonly locks: readonly Shown[];
 }
 
 const ROWS = 20;
@@ -64,20 +51,23 @@ export async function top(flags: TopFlags): Promise<void> {
   const isLive = isTerminal() && !flags.json;
   const first = await busiest(flags);
   if (isLive) process.stdout.write(CLEAR);
-  const show = (all: readonly Shown[], warning: string): boolean => {
-    if (isLive) process.stdout.write(screenOf(all, warning, flags));
-    else if (flags.json) writeJson({ locks: all.slice(0, ROWS) });
-    else writeTable({ header: HEADER, rows: all.slice(0, ROWS).map(rowOf) });
+  const show = ({ locks, missing }: Found): boolean => {
+    const warning = missing.length === 0 ? '' : showMissing(missing);
+    if (isLive) process.stdout.write(screenOf(locks, warning, flags));
+    else if (flags.json) writeJson({ locks: locks.slice(0, ROWS), missing });
+    else {
+      writeTable({ header: HEADER, rows: locks.slice(0, ROWS).map(rowOf) });
+      if (warning !== '') process.stderr.write(noticeLine(warning));
+    }
     return isLive;
   };
-  for (let found = first; show(found.locks, found.warning); found = await busiest(flags))
-    await pause(flags.interval);
+  for (let found = first; show(found); found = await busiest(flags)) await pause(flags.interval);
 }
 
 /** Returns the busiest locks, followed by locks that are merely held. */
-async function busiest(flags: TopFlags): Promise<{ locks: Shown[]; warning: string }> {
+async function busiest(flags: TopFlags): Promise<Found> {
   const servers = serversOf(flags);
-  const query = (by: string): Promise<Busiest> =>
+  const query = (by: string): Promise<Top> =>
     readJson(servers, `/v1/top?${queryOf({ by, limit: LIMIT, prefix: flags.prefix })}`, TIMEOUT_MS);
   const responses = await Promise.all(
     flags.sort === 'held' ? [query('held')] : [query(BY[flags.sort]), query('held')],
@@ -87,8 +77,7 @@ async function busiest(flags: TopFlags): Promise<{ locks: Shown[]; warning: stri
     for (const lock of some) if (!locks.has(lock.name)) locks.set(lock.name, shownOf(lock, windowMs));
   }
   const missing = new Set(responses.flatMap((response) => response.missing));
-  const warning = missing.size === 0 ? '' : `excludes ${missing.size} processes that did not respond`;
-  return { locks: [...locks.values()], warning };
+  return { locks: [...locks.values()], missing: [...missing] };
 }
 
 /** Each grant and each end of a claim is a change. */

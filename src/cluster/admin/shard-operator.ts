@@ -13,9 +13,9 @@ import type { PlaceSettings } from '../../platform/config/places.ts';
 import type { ShardSettings, ShardsFile } from '../../platform/config/shards.ts';
 import type { ErrorCode } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
+import type { ShardRestored, ShardReport, ShardsPlanned, ShardsStatus } from '../../protocol/responses.ts';
 import type { GatewayDirectory } from '../gateway/directory.ts';
 import type { Routing } from '../routing/routing.ts';
-import type { UnownedGroup } from '../routing/unowned-slots.ts';
 import { isSharedShard } from '../../storage/engines.ts';
 import { openStore } from '../../storage/open.ts';
 import { PositionFiles } from '../../storage/position-files.ts';
@@ -57,7 +57,6 @@ import {
   type SlotShards,
   slotShardsOf,
   obstacles,
-  type PlannedMoves,
   plannedMoves,
   slotsChangedBy,
 } from './shards-report.ts';
@@ -120,46 +119,6 @@ export interface Restored {
   readonly unnoticed: boolean;
 }
 
-export interface ShardsPlanned {
-  readonly version: number;
-  readonly moves: readonly PlannedMoves[];
-  readonly slotsToMove: number;
-  readonly expectedMs: number;
-  readonly obstacles: readonly string[];
-  /** Warnings about settings that take effect only after a restart. */
-  readonly notes: readonly string[];
-  /** The proposed weight of each shard. */
-  readonly weights?: Readonly<Record<string, number>>;
-}
-
-export interface ShardReport {
-  readonly name: string;
-  readonly engine: ShardSettings['engine'];
-  readonly weight: number;
-  readonly slots: number;
-  readonly locks?: number;
-  readonly waiters?: number;
-  readonly bytes?: number;
-  readonly changesPerSecond?: number;
-  /** Why the shard's figures are unavailable. */
-  readonly detail?: string;
-}
-
-export interface ShardsReport {
-  readonly cluster: string;
-  readonly version: number;
-  readonly at: string;
-  readonly by: string;
-  readonly paused: boolean;
-  readonly movesPerSecond: number;
-  readonly slotsToMove: number;
-  /** How many slots the running change moves in all; 0 once it is complete. */
-  readonly slotsInChange: number;
-  readonly obstacles: readonly string[];
-  readonly shards: readonly ShardReport[];
-  readonly unowned: readonly UnownedGroup[];
-}
-
 export class ShardOperator {
   private readonly dependencies: OperatorDependencies;
 
@@ -168,7 +127,7 @@ export class ShardOperator {
   }
 
   /** @param isBrief report only what this process has in memory, without querying the shards */
-  async status(isBrief: boolean): Promise<ShardsReport> {
+  async status(isBrief: boolean): Promise<ShardsStatus> {
     const { cluster, list, routing } = this.dependencies;
     const { plan, current } = list;
     const slotShards = slotShardsOf(list, routing);
@@ -312,7 +271,7 @@ export class ShardOperator {
   }
 
   /** Lets a halted shard be served again with the data that it has. */
-  async restored({ shard, longestTtlMs, acceptTwoHolders, unnoticed }: Restored): Promise<object> {
+  async restored({ shard, longestTtlMs, acceptTwoHolders, unnoticed }: Restored): Promise<ShardRestored> {
     const own = this.shardNamed(shard);
     return this.repair(own, this.siblingsOf(own), async (store, others) => {
       if (!(await hasData(store)))
@@ -358,7 +317,7 @@ export class ShardOperator {
   }
 
   /** Recreates the slots of a shard that has lost all its data. */
-  async lost(name: string, longestTtlMs?: number): Promise<object> {
+  async lost(name: string, longestTtlMs?: number): Promise<ShardRestored> {
     const shard = this.shardNamed(name);
     if (!isSharedShard(shard)) throw rejected(`shard ${name} is a folder: restore a copy of it`);
     const options = { ...(await this.restoreOptions()), longestTtlMs };
@@ -380,8 +339,8 @@ export class ShardOperator {
   private async repair(
     shard: ShardSettings,
     others: readonly ShardSettings[],
-    work: (store: ShardStore, others: readonly ShardStore[]) => Promise<object>,
-  ): Promise<object> {
+    work: (store: ShardStore, others: readonly ShardStore[]) => Promise<ShardRestored>,
+  ): Promise<ShardRestored> {
     return this.withStores([shard, ...others], async ([store, ...rest]) => {
       try {
         checkClock(this.dependencies.clock.wallMs());

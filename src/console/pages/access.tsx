@@ -1,6 +1,7 @@
 /** The caller's identity, rights and quotas, a session lookup, and for admins the keys of their namespace. */
 import { useState } from 'preact/hooks';
-import type { Caller, Key, Quota, Session } from '../state/responses.ts';
+import type { Session } from '../../protocol/claim-fields.ts';
+import type { Caller, Key, Quota } from '../../protocol/responses.ts';
 import type { Live } from '../state/live.ts';
 import { Loaded, Name, Owner, Table } from '../parts.tsx';
 import { linkTo } from '../route.ts';

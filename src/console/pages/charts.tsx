@@ -7,7 +7,7 @@ import { linkTo } from '../route.ts';
 import { useLive } from '../state/live.ts';
 import { coveringLoader, RANGES } from '../state/ranges.ts';
 import { percentile } from '../state/rates.ts';
-import type { ActivityHistory, HistoryStep } from '../state/responses.ts';
+import type { ActivityHistory, HistoryStep } from '../../protocol/responses.ts';
 import { requestShared } from '../state/service.ts';
 
 const EVERY_MS = 5_000;

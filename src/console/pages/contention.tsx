@@ -1,13 +1,13 @@
 /** A heat map of the last hour: a row for each group of locks, a column for each minute. */
 import type { ComponentChildren } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import type { TopHistory } from '../state/responses.ts';
+import type { TopHistory } from '../../protocol/responses.ts';
 import { type Group, groupsOf, legendOf, levelOf } from '../state/heat.ts';
 import { useLive } from '../state/live.ts';
-import { Empty, Loaded, LockLink, Name, Table } from '../parts.tsx';
+import { Empty, Incomplete, Loaded, LockLink, Name, Table } from '../parts.tsx';
 import { linkTo } from '../route.ts';
 import { requestShared } from '../state/service.ts';
-import { count, counted } from '../format.ts';
+import { count } from '../format.ts';
 
 const EVERY_MS = 30_000;
 const ROWS_MAX = 30;
@@ -50,12 +50,7 @@ export function ContentionPage({ query }: { readonly query: URLSearchParams }) {
         {(value) => (
           <>
             <HeatMap history={value} cell={cell} onCell={setCell} by={by} />
-            {value.missing.length > 0 && (
-              <p class="warn">
-                Excludes the locks of {counted(value.missing.length, 'process', 'processes')} that did not
-                respond.
-              </p>
-            )}
+            <Incomplete missing={value.missing} what="The heat map" />
           </>
         )}
       </Loaded>
@@ -72,7 +67,8 @@ interface HeatMapProps {
 
 function HeatMap({ history, by, cell, onCell }: HeatMapProps) {
   const groups = groupsOf(history.locks).slice(0, ROWS_MAX);
-  if (groups.length === 0) return <Empty>Nobody {KINDS[by]} in the last hour.</Empty>;
+  if (groups.length === 0)
+    return history.missing.length > 0 ? null : <Empty>Nobody {KINDS[by]} in the last hour.</Empty>;
   const minutes = groups[0].counts.length;
   const chosen = cell ?? { prefix: groups[0].prefix, minute: minutes - 1 };
   const row = Math.max(

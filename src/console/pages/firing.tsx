@@ -2,7 +2,7 @@
 import { count, duration, moment } from '../format.ts';
 import { Owner } from '../parts.tsx';
 import { hasFailed } from '../state/jobs.ts';
-import type { Firing } from '../state/responses.ts';
+import type { Firing } from '../../protocol/responses.ts';
 
 export const FIRING_COLUMNS = ['Outcome', 'Started', '#Duration', 'Ran on', '#Attempts'];
 

@@ -6,21 +6,24 @@ import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import { Confirm } from '../confirm.tsx';
 import { count, counted } from '../format.ts';
-import { Name, Owner } from '../parts.tsx';
-import type { Holder } from '../state/responses.ts';
+import { Name, Owner, Principal } from '../parts.tsx';
+import type { LockHolder } from '../../protocol/responses.ts';
 import { lockPath, readNamed, type Rejection, request } from '../state/service.ts';
 
 /** Browsers open about this many connections to one server. */
 const OPEN_RELEASES_MAX = 6;
 const REASON_BYTES_MAX = 256;
 
-/** By fencing token. `ended`: before its release. `unknown`: the release may have taken effect. */
-type Outcomes = Map<number, 'released' | 'ended' | 'unknown'>;
+/**
+ * By fencing token. `ended`: before its release. `unknown`: the release may have taken effect. `gone`: a retry has
+ * found no claim, which the first release or its holder may have ended.
+ */
+type Outcomes = Map<number, 'released' | 'ended' | 'unknown' | 'gone'>;
 
 interface ForceDialogProps {
   readonly name: string;
   /** The claims as they were when the dialog opened. */
-  readonly holders: readonly Holder[];
+  readonly holders: readonly LockHolder[];
   readonly queueLength: number;
   /** Receives a report, or undefined if the admin has cancelled and nothing has changed. */
   readonly onEnd: (report: ComponentChildren) => void;
@@ -65,7 +68,7 @@ export function ForceDialog({ name, holders, queueLength, onEnd }: ForceDialogPr
 /** Releases the claims that may still be held. The first failure stops it. */
 async function releaseAll(
   name: string,
-  holders: readonly Holder[],
+  holders: readonly LockHolder[],
   reason: string,
   outcomes: Outcomes,
 ): Promise<void> {
@@ -84,7 +87,7 @@ async function releaseAll(
         outcomes.set(token, 'released');
       } catch (error) {
         const { code } = error as Rejection;
-        if (code === 'not_held') outcomes.set(token, outcomes.has(token) ? 'released' : 'ended');
+        if (code === 'not_held') outcomes.set(token, outcomes.has(token) ? 'gone' : 'ended');
         else failure = error as Rejection;
         if (code === 'no_response' || code === 'outcome_unknown') outcomes.set(token, 'unknown');
       }
@@ -96,19 +99,28 @@ async function releaseAll(
   throw new Error(`${failure.message} ${left} may still be held. It is safe to try again.`);
 }
 
-function stillOpen(holders: readonly Holder[], outcomes: Outcomes): Holder[] {
+function stillOpen(holders: readonly LockHolder[], outcomes: Outcomes): LockHolder[] {
   return holders.filter(({ fencingToken }) => (outcomes.get(fencingToken) ?? 'unknown') === 'unknown');
 }
 
-function Report({ holders, outcomes }: { readonly holders: readonly Holder[]; readonly outcomes: Outcomes }) {
+function Report({
+  holders,
+  outcomes,
+}: {
+  readonly holders: readonly LockHolder[];
+  readonly outcomes: Outcomes;
+}) {
   const ended = holders.filter(({ fencingToken }) => outcomes.get(fencingToken) === 'ended');
+  const gone = holders.filter(({ fencingToken }) => outcomes.get(fencingToken) === 'gone').length;
   const left = stillOpen(holders, outcomes).length;
-  const released = holders.length - ended.length - left;
+  const released = holders.length - ended.length - gone - left;
   return (
     <>
       <p class={released === holders.length ? 'good' : 'warn'}>
         {released > 0 && `${counted(released, 'claim')} released by force.`}
         {ended.length === holders.length && 'Nothing was released.'}
+        {gone > 0 &&
+          ` ${counted(gone, 'claim')} ended, but the response to the first attempt was lost, so it is unknown what ended ${gone === 1 ? 'it' : 'them'}.`}
         {left > 0 && ` ${counted(left, 'claim')} may still be held.`}
         {ended.length > 0 && ` ${counted(ended.length, 'claim')} had already ended:`}
       </p>
@@ -117,13 +129,15 @@ function Report({ holders, outcomes }: { readonly holders: readonly Holder[]; re
   );
 }
 
-function Claims({ holders, label }: { readonly holders: readonly Holder[]; readonly label: string }) {
+function Claims({ holders, label }: { readonly holders: readonly LockHolder[]; readonly label: string }) {
   return (
     // A long list scrolls, and the keyboard can scroll it, too.
     <ul class="claims" aria-label={label} tabIndex={0}>
-      {holders.map(({ owner, fencingToken }) => (
+      {holders.map(({ fencingToken, ...holder }) => (
         <li key={fencingToken}>
-          <Owner owner={owner} /> <span class="quiet unbroken">fencing token {fencingToken}</span>
+          <Owner {...holder} />
+          <Principal name={holder.principal} />{' '}
+          <span class="quiet unbroken">fencing token {fencingToken}</span>
         </li>
       ))}
     </ul>

@@ -4,7 +4,7 @@ import { duration, moment } from '../format.ts';
 import { Older } from '../older.tsx';
 import { Empty, Loaded, Name, Table } from '../parts.tsx';
 import { usePages } from '../state/pages.ts';
-import type { LockEvent } from '../state/responses.ts';
+import type { Events } from '../../protocol/responses.ts';
 import type { Page } from '../state/sections.ts';
 import { lockPath, readNamed } from '../state/service.ts';
 
@@ -35,13 +35,13 @@ export function History({ name, version }: { readonly name: string; readonly ver
   );
 }
 
-async function readHistory(name: string, query: string): Promise<Page<LockEvent>> {
-  type Response = { readonly events: readonly LockEvent[]; readonly nextCursor?: string };
+async function readHistory(name: string, query: string): Promise<Page<Events['events'][number]>> {
+  type Response = { readonly events: readonly Events['events'][number][]; readonly nextCursor?: string };
   const { events, nextCursor } = await readNamed<Response>(`${lockPath(name)}/history${query}`, name);
   return { items: events, nextCursor };
 }
 
-function Events({ events }: { readonly events: readonly LockEvent[] }) {
+function Events({ events }: { readonly events: readonly Events['events'][number][] }) {
   return (
     <Table
       caption="History, newest first"

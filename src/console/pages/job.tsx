@@ -8,7 +8,7 @@ import { linkToLock } from '../route.ts';
 import { jobPath, readFirings } from '../state/jobs.ts';
 import { useWallTime } from '../state/live.ts';
 import { usePages } from '../state/pages.ts';
-import type { Firing } from '../state/responses.ts';
+import type { Firing } from '../../protocol/responses.ts';
 import { type Rejection, request } from '../state/service.ts';
 import { FIRING_COLUMNS, FiringCells } from './firing.tsx';
 

@@ -6,7 +6,7 @@ import { Empty, Loaded, Name, Since, Table } from '../parts.tsx';
 import { linkTo, linkToJob } from '../route.ts';
 import { failedFirst, hasFailed } from '../state/jobs.ts';
 import { useLive, useWallTime } from '../state/live.ts';
-import type { Job } from '../state/responses.ts';
+import type { Job } from '../../protocol/responses.ts';
 import { type Page, pageOf, readPageNumber, readSection } from '../state/sections.ts';
 import { requestShared } from '../state/service.ts';
 import { useTyping } from '../state/typing.ts';

@@ -7,6 +7,7 @@ import {
   Empty,
   Failed,
   Holders,
+  Incomplete,
   Loaded,
   LockLink,
   OutOfDate,
@@ -17,15 +18,31 @@ import {
 } from '../parts.tsx';
 import { linkTo } from '../route.ts';
 import { elapsedMs, type Live, useLive, useNow } from '../state/live.ts';
-import { arrange, isFiltered, type ListView, sortedBy, type SortKey, writeView } from '../state/lock-list.ts';
-import type { LockList, LockState } from '../state/responses.ts';
+import {
+  arrange,
+  isFiltered,
+  type ListedLock,
+  type ListView,
+  sortedBy,
+  type SortKey,
+  writeView,
+} from '../state/lock-list.ts';
+import type { LockHolder, LockList, LockState, Waits } from '../../protocol/responses.ts';
 import { pageOf, readSection } from '../state/sections.ts';
 import { request, requestShared } from '../state/service.ts';
-import { withSessionOwners } from '../state/session-owners.ts';
+import { useSessionOwner, withSessionOwners } from '../state/session-owners.ts';
 
 /** A search can scan every lock. Reading the states of one page is cheap. */
 const SEARCH_EVERY_MS = 30_000;
 const STATES_PACE = { everyMs: 3_000, calmMs: 12_000 } as const;
+
+const WAITS_EVERY_MS = 3_000;
+const WAITED_LOCKS_MAX = 1_000;
+
+interface Found extends Partial<Pick<Waits, 'truncated' | 'missing'>> {
+  readonly locks: readonly ListedLock[];
+  readonly nextCursor?: string | undefined;
+}
 
 const COLUMNS: readonly (readonly [title: string, key: SortKey])[] = [
   ['Lock', 'name'],
@@ -40,12 +57,12 @@ export function linkToView(view: ListView): string {
 }
 
 export function FoundLocks({ view }: { readonly view: ListView }) {
-  const { prefix, owner, cursor, sort } = view;
+  const { prefix, owner, cursor, sort, hasWaiters } = view;
   const list = useLive(
-    JSON.stringify([prefix, owner, cursor, sort === 'held']),
-    (age) => find(view, age),
-    SEARCH_EVERY_MS,
-    'costly',
+    JSON.stringify([prefix, owner, cursor, sort === 'held', hasWaiters]),
+    (age) => (hasWaiters ? findWaited : find)(view, age),
+    hasWaiters ? WAITS_EVERY_MS : SEARCH_EVERY_MS,
+    hasWaiters ? 'cheap' : 'costly',
   );
   return (
     <>
@@ -69,7 +86,7 @@ export function FoundLocks({ view }: { readonly view: ListView }) {
 
 interface SectionProps {
   readonly view: ListView;
-  readonly list: LockList;
+  readonly list: Found;
   readonly listing: Live<unknown>;
 }
 
@@ -83,6 +100,7 @@ function Section({ view, list, listing }: SectionProps) {
     STATES_PACE,
   );
   const now = useNow();
+  const { missing = [] } = list;
   const current = new Map(states.value?.map((lock) => [lock.name, lock]));
   const isPartial = list.nextCursor !== undefined || view.cursor !== '';
   const sorting = COLUMNS.map(([, key]): Sorting => {
@@ -92,12 +110,18 @@ function Section({ view, list, listing }: SectionProps) {
   return (
     <>
       {isPartial && <PartialNotice view={view} list={list} />}
+      {list.truncated && (
+        <p class="state warn">More locks have waiters than are listed. Narrow the search by name.</p>
+      )}
+      <Incomplete missing={missing} what="The list of locks with waiters" />
       {!listing.rejection && <Failed live={states} what="the current states of these locks" />}
       {all.length === 0 ? (
-        <Empty>
-          {isFiltered(view) || isPartial ? 'No held lock matches' : 'No locks are held'}
-          {isPartial && ' in this part of the list'}.
-        </Empty>
+        missing.length === 0 && (
+          <Empty>
+            {isFiltered(view) || isPartial ? 'No held lock matches' : 'No locks are held'}
+            {(isPartial || list.truncated) && ' in this part of the list'}.
+          </Empty>
+        )
       ) : (
         <Dated staleSince={states.rejection && (states.at || listing.at)}>
           <Table
@@ -107,12 +131,16 @@ function Section({ view, list, listing }: SectionProps) {
           >
             {page.items.map((listed) => {
               const lock = current.get(listed.name);
-              if (lock === undefined) {
-                const staleSince = states.value && !states.rejection ? listing.at : undefined;
-                return <LockRow key={listed.name} lock={listed} ageMs={0} staleSince={staleSince} />;
-              }
-              const holders = withSessionOwners(lock.holders, listed.sessionOwners);
-              return <LockRow key={lock.name} lock={{ ...lock, holders }} ageMs={elapsedMs(states, now)} />;
+              const isStale = lock === undefined && states.value && !states.rejection;
+              return (
+                <LockRow
+                  key={listed.name}
+                  lock={lock ?? listed}
+                  known={listed.holders}
+                  ageMs={lock ? elapsedMs(states, now) : 0}
+                  staleSince={isStale ? listing.at : undefined}
+                />
+              );
             })}
           </Table>
           <Pager {...page} linkToPage={(to) => linkToView({ ...view, page: to })} />
@@ -130,8 +158,7 @@ function PartialNotice({ view, list: { locks, nextCursor } }: Omit<SectionProps,
     <p class="state warn">
       <span>
         This is only a part of the list: {counted(locks.length, 'match', 'matches')} in storage order. Sorting
-        and the mode and waiter filters apply only to this part. Narrow the search by name or owner to sort
-        all matches.
+        and the mode filter apply only to this part. Narrow the search by name or owner to sort all matches.
       </span>
       {nextCursor !== undefined && (
         <a href={linkToView({ ...view, cursor: nextCursor, page: 1 })}>Next part</a>
@@ -141,7 +168,7 @@ function PartialNotice({ view, list: { locks, nextCursor } }: Omit<SectionProps,
 }
 
 /** Returns one section of the matching locks. */
-async function find({ prefix, owner, cursor, sort }: ListView, maxAgeS: number): Promise<LockList> {
+async function find({ prefix, owner, cursor, sort }: ListView, maxAgeS: number): Promise<Found> {
   const { items, nextCursor } = await readSection(cursor, async (parameters) => {
     const query = new URLSearchParams({ prefix, owner, sessionOwners: 'true', ...parameters });
     const list = await requestShared<LockList>(`locks?${query}`, maxAgeS);
@@ -150,11 +177,27 @@ async function find({ prefix, owner, cursor, sort }: ListView, maxAgeS: number):
       nextCursor: list.nextCursor,
     };
   });
-  const locks = items.map((lock) => ({
-    ...lock,
-    holders: withSessionOwners(lock.holders, lock.sessionOwners),
-  }));
-  return { locks, nextCursor };
+  return { locks: items.map((lock) => ({ ...lock, holders: withSessionOwners(lock) })), nextCursor };
+}
+
+/** Standbys count here, because the column of waiters counts them too. */
+async function findWaited({ prefix, owner }: ListView, maxAgeS: number): Promise<Found> {
+  const query = new URLSearchParams({ prefix, standbys: 'true', limit: String(WAITED_LOCKS_MAX) });
+  const waits = await requestShared<Waits>(`waits?${query}`, maxAgeS);
+  const locks = waits.locks
+    .filter(({ holders }) => owner === '' || holders.some((holder) => holder.owner === owner))
+    .map((lock): ListedLock => {
+      const oldest = lock.holders.at(0);
+      const { mode } = oldest ?? lock.waiters[0];
+      return {
+        ...lock,
+        held: oldest !== undefined,
+        mode,
+        heldMs: oldest?.heldMs,
+        heldAtLeast: oldest?.heldAtLeast,
+      };
+    });
+  return { ...waits, locks };
 }
 
 /** A listing does not say for how long its locks have been held. */
@@ -173,13 +216,16 @@ async function readStates(names: readonly string[]): Promise<readonly LockState[
 }
 
 interface LockRowProps {
-  readonly lock: LockState;
+  readonly lock: ListedLock;
+  /** The holders that the search found, with the owners of their sessions. */
+  readonly known: readonly LockHolder[];
   readonly ageMs: number;
   /** Set if this lock can't be read at the moment, although others can. */
   readonly staleSince?: number | undefined;
 }
 
-function LockRow({ lock, ageMs, staleSince }: LockRowProps) {
+function LockRow({ lock, known, ageMs, staleSince }: LockRowProps) {
+  const holders = useSessionOwner(lock.name, lock.holders, known);
   const [oldest] = lock.holders;
   return (
     <tr>
@@ -194,7 +240,7 @@ function LockRow({ lock, ageMs, staleSince }: LockRowProps) {
         )}
       </th>
       <td>
-        <Holders holders={lock.holders} />
+        <Holders holders={holders} />
       </td>
       <td class="number">
         {lock.heldMs !== undefined && lock.held && lasted(lock.heldMs + ageMs, lock.heldAtLeast)}

@@ -2,14 +2,13 @@
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import { Result } from '../confirm.tsx';
-import type { Holder, LockState } from '../state/responses.ts';
+import type { LockHolder, LockState } from '../../protocol/responses.ts';
 import { ForceDialog } from './force.tsx';
 import { History } from './history.tsx';
 import { elapsedMs, useLive, useNow } from '../state/live.ts';
-import { Failed, Loaded, Name, Owner, Table, TimeLeft } from '../parts.tsx';
+import { Loaded, Name, Owner, Table, TimeLeft } from '../parts.tsx';
 import { lockPath, readNamed } from '../state/service.ts';
-import { useSessionOwners } from '../state/session-owners.ts';
-import { count, counted, duration, lasted } from '../format.ts';
+import { count, counted, duration, lasted, waited } from '../format.ts';
 
 const STATE_EVERY_MS = 1_000;
 
@@ -20,12 +19,15 @@ interface LockPageProps {
 
 export function LockPage({ name, mayForce }: LockPageProps) {
   const path = lockPath(name);
-  const state = useLive(path, () => readNamed<LockState>(`${path}?waiters=true`, name), STATE_EVERY_MS);
+  // A forced release drops the state from before it.
+  const [forces, setForces] = useState(0);
+  const read = (): Promise<LockState> => readNamed(`${path}?waiters=true`, name);
+  const state = useLive(`${path} ${forces}`, read, STATE_EVERY_MS);
   const age = elapsedMs(state, useNow());
-  const [forced, setForced] = useState<readonly Holder[]>();
+  const [forced, setForced] = useState<readonly LockHolder[]>();
   const [report, setReport] = useState<ComponentChildren>();
   const lock = state.value;
-  const { holders, listing } = useSessionOwners(name, lock?.holders ?? []);
+  const holders = lock?.holders ?? [];
   return (
     <>
       <h1>
@@ -38,9 +40,6 @@ export function LockPage({ name, mayForce }: LockPageProps) {
             <Summary lock={value} ageMs={age} />
             {value.held && (
               <HolderTable holders={holders} ageMs={age} onForce={mayForce ? setForced : undefined} />
-            )}
-            {!state.rejection && !listing.value && (
-              <Failed live={listing} what="the owners of the holders' sessions" />
             )}
             {value.queueLength > 0 && <Queue lock={value} ageMs={age} />}
           </>
@@ -58,6 +57,7 @@ export function LockPage({ name, mayForce }: LockPageProps) {
           onEnd={(result) => {
             setForced(undefined);
             setReport(result);
+            if (result) setForces(forces + 1);
           }}
         />
       )}
@@ -93,17 +93,32 @@ function Permits({ permits }: { readonly permits: number | undefined }) {
   return permits === undefined ? null : <span class="quiet"> ({counted(permits, 'permit')})</span>;
 }
 
+function PrincipalCell({ principal = '' }: Pick<LockHolder, 'principal'>) {
+  return (
+    <td>
+      <Name text={principal} />
+    </td>
+  );
+}
+
 interface HolderTableProps {
-  readonly holders: readonly Holder[];
+  readonly holders: readonly LockHolder[];
   readonly ageMs: number;
   /** undefined if the caller may not release claims by force. */
-  readonly onForce: ((holders: readonly Holder[]) => void) | undefined;
+  readonly onForce: ((holders: readonly LockHolder[]) => void) | undefined;
 }
 
 const HOLDERS_SHOWN_MAX = 100;
 
 function HolderTable({ holders, ageMs, onForce }: HolderTableProps) {
-  const columns = ['Owner', '#Time left', '#Fencing token', 'Metadata'];
+  const hasPrincipals = holders.some(({ principal }) => principal !== undefined);
+  const columns = [
+    'Owner',
+    ...(hasPrincipals ? ['Principal'] : []),
+    '#Time left',
+    '#Fencing token',
+    'Metadata',
+  ];
   return (
     <>
       <Table
@@ -113,9 +128,10 @@ function HolderTable({ holders, ageMs, onForce }: HolderTableProps) {
         {holders.slice(0, HOLDERS_SHOWN_MAX).map((holder) => (
           <tr key={holder.fencingToken}>
             <th scope="row">
-              <Owner owner={holder.owner} />
+              <Owner {...holder} />
               <Permits permits={holder.permits} />
             </th>
+            {hasPrincipals && <PrincipalCell {...holder} />}
             <td class="number">
               <TimeLeft expiresInMs={holder.expiresInMs} ageMs={ageMs} />
             </td>
@@ -154,25 +170,27 @@ function HolderTable({ holders, ageMs, onForce }: HolderTableProps) {
 function Queue({ lock, ageMs }: { readonly lock: LockState; readonly ageMs: number }) {
   const { waiters = [], queueLength } = lock;
   const more = queueLength - waiters.length;
+  const hasPrincipals = waiters.some(({ principal }) => principal !== undefined);
   return (
     <>
-      <Table caption="Queue, next waiter first" columns={['#Position', 'Owner', 'Mode', '#Waiting for']}>
+      <Table
+        caption="Queue, next waiter first"
+        columns={['#Position', 'Owner', ...(hasPrincipals ? ['Principal'] : []), 'Mode', '#Waiting for']}
+      >
         {waiters.map((waiter, i) => (
           // Rows are keyed by position, and waiters move up through them.
           <tr key={i}>
             <td class="number">{i + 1}</td>
             <th scope="row">
-              <Owner owner={waiter.owner} />
+              <Owner {...waiter} />
+              {waiter.standby && <span class="quiet"> standby</span>}
             </th>
+            {hasPrincipals && <PrincipalCell {...waiter} />}
             <td>
               {waiter.mode}
               <Permits permits={waiter.permits} />
             </td>
-            <td class="number">
-              {waiter.waitedMs === undefined
-                ? 'reconnecting'
-                : lasted(waiter.waitedMs + ageMs, waiter.waitedAtLeast)}
-            </td>
+            <td class="number">{waited(waiter, ageMs)}</td>
           </tr>
         ))}
       </Table>

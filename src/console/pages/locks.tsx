@@ -1,13 +1,14 @@
-/** The search for locks, the busiest locks, and the list of matches. */
+/** The search for locks, the waits, the busiest locks, and the list of matches. */
 import { useEffect, useState } from 'preact/hooks';
-import type { BusyLock, Top } from '../state/responses.ts';
+import type { BusyLock, Top } from '../../protocol/responses.ts';
 import { elapsedMs, useLive, useNow } from '../state/live.ts';
 import { isFiltered, type ListView, MODES, readView } from '../state/lock-list.ts';
-import { Empty, Holders, Loaded, LockLink, Since, Table } from '../parts.tsx';
+import { Empty, Holders, Incomplete, Loaded, LockLink, Since, Table } from '../parts.tsx';
 import { requestShared } from '../state/service.ts';
-import { useSessionOwners } from '../state/session-owners.ts';
+import { useSessionOwner } from '../state/session-owners.ts';
 import { useTyping } from '../state/typing.ts';
-import { count, counted, lasted } from '../format.ts';
+import { count, lasted } from '../format.ts';
+import { Blocked } from './blocked.tsx';
 import { FoundLocks, linkToView } from './lock-list.tsx';
 
 /** The ranking of the longest held locks scans every lock. */
@@ -24,6 +25,7 @@ export function LocksPage({ query }: { readonly query: URLSearchParams }) {
     <>
       <h1>Locks</h1>
       <Search view={view} takesFocus={query.has('search')} onAgain={() => setSearches(searches + 1)} />
+      {!isFiltered(view) && <Blocked />}
       {!isFiltered(view) && (
         <div class="pair">
           <Ranking by="contention" />
@@ -87,7 +89,7 @@ function Search({ view, takesFocus, onAgain }: SearchProps) {
         <input
           type="checkbox"
           checked={view.hasWaiters}
-          onChange={(event) => filter({ hasWaiters: event.currentTarget.checked })}
+          onChange={(event) => filter({ hasWaiters: event.currentTarget.checked, cursor: '' })}
         />
         With waiters
       </label>
@@ -105,15 +107,16 @@ function Ranking({ by }: { readonly by: keyof typeof RANKINGS }) {
     'costly',
   );
   const ageMs = elapsedMs(top, useNow());
+  const what = by === 'contention' ? 'the most contended locks' : 'the longest held locks';
   const show = ({ waited, heldMs, heldAtLeast }: BusyLock): string =>
     by === 'contention' ? count(waited) : lasted(heldMs + ageMs, heldAtLeast);
   return (
     <div>
-      <Loaded live={top} what={by === 'contention' ? 'the most contended locks' : 'the longest held locks'}>
+      <Loaded live={top} what={what}>
         {({ locks, missing }) => (
           <>
             {locks.length === 0 ? (
-              <Empty>{caption}: none.</Empty>
+              missing.length === 0 && <Empty>{caption}: none.</Empty>
             ) : (
               <Table caption={caption} columns={['Lock', column, '#Waiting', 'Holder']}>
                 {locks.map((lock) => (
@@ -130,14 +133,10 @@ function Ranking({ by }: { readonly by: keyof typeof RANKINGS }) {
                 ))}
               </Table>
             )}
+            <Incomplete missing={missing} what={`The list of ${what}`} />
             {!top.rejection && (
               <p class="quiet">
                 As of <Since at={top.at} />.
-              </p>
-            )}
-            {missing.length > 0 && (
-              <p class="warn">
-                Excludes the locks of {counted(missing.length, 'process', 'processes')} that did not respond.
               </p>
             )}
           </>
@@ -148,5 +147,5 @@ function Ranking({ by }: { readonly by: keyof typeof RANKINGS }) {
 }
 
 function RankedHolders({ lock }: { readonly lock: BusyLock }) {
-  return <Holders holders={useSessionOwners(lock.name, lock.holders).holders} />;
+  return <Holders holders={useSessionOwner(lock.name, lock.holders)} />;
 }

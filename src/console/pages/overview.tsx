@@ -1,6 +1,6 @@
 /** The overview: health, activity, shards, processes and gateways. */
 import { useMemo, useRef } from 'preact/hooks';
-import type { Activity, Cluster, ClusterActivity, Process } from '../state/responses.ts';
+import type { ProcessActivity, Cluster, ClusterActivity, Process } from '../../protocol/responses.ts';
 import { alertsOf } from '../state/alerts.ts';
 import { useActivity, useCluster } from '../state/cluster.ts';
 import type { Live } from '../state/live.ts';
@@ -30,7 +30,7 @@ export function OverviewPage({ query }: { readonly query: URLSearchParams }) {
       <h1>Overview</h1>
       <Health cluster={cluster} activity={activity} rates={rates} />
       <Loaded live={activity} what="the current activity">
-        {(value) => <Figures activity={value} rates={rates} />}
+        {(value) => <Figures activity={value} rates={rates} slots={cluster.value?.slots ?? 0} />}
       </Loaded>
       <Charts query={query} />
       <Loaded live={cluster} what="the shards and processes">
@@ -48,7 +48,7 @@ export function OverviewPage({ query }: { readonly query: URLSearchParams }) {
 
 /** The rates between the last two responses. */
 function useRates(activity: ClusterActivity | undefined): Rates | undefined {
-  const before = useRef(new Map<string, Activity>());
+  const before = useRef(new Map<string, ProcessActivity>());
   const rates = useRef<Rates | undefined>(undefined);
   return useMemo(() => {
     if (activity === undefined) return undefined;
@@ -106,19 +106,24 @@ function Problems({ problems }: { readonly problems: readonly Problem[] }) {
 }
 
 interface FiguresProps {
+  /** How many the cluster has. */
+  readonly slots: number;
   readonly activity: ClusterActivity;
   readonly rates: Rates | undefined;
 }
 
 /** The current figures, and which processes they cover. */
-function Figures({ activity: { processes, missing }, rates }: FiguresProps) {
+function Figures({ activity: { processes, missing }, rates, slots }: FiguresProps) {
   const all = processes.length + missing.length;
+  const lacksSlots = sum(processes.map((one) => one.slots)) < slots;
   const whose =
     missing.length > 0
       ? `in ${processes.length} of ${all} processes: the others did not respond`
-      : all === 1
-        ? 'in the only process'
-        : `in all ${all} processes together`;
+      : lacksSlots
+        ? 'without the slots that have no owner at the moment'
+        : all === 1
+          ? 'in the only process'
+          : `in all ${all} processes together`;
   return (
     <p class="figures">
       <span>
@@ -130,7 +135,7 @@ function Figures({ activity: { processes, missing }, rates }: FiguresProps) {
       <span>
         <b>{count(sum(processes.map(({ waiters }) => waiters)))}</b> waiting
       </span>
-      <span class={missing.length > 0 ? 'warn' : 'quiet'}>{whose}</span>
+      <span class={missing.length > 0 || lacksSlots ? 'warn' : 'quiet'}>{whose}</span>
     </p>
   );
 }

@@ -5,7 +5,8 @@ import { sizeOf, THRESHOLDS } from '../state/alerts.ts';
 import { useActivity, useCluster } from '../state/cluster.ts';
 import { type Live, useLive } from '../state/live.ts';
 import { sum } from '../state/rates.ts';
-import type { Cluster, ClusterActivity, Shard, ShardsStatus, StoreSize } from '../state/responses.ts';
+import type { StoreSize } from '../../platform/metrics/activity-fields.ts';
+import type { Cluster, ClusterActivity, Shard, ShardsStatus } from '../../protocol/responses.ts';
 import { requestShared } from '../state/service.ts';
 
 const MOVES_PACE = { everyMs: 2_000, calmMs: 8_000 } as const;

@@ -3,10 +3,11 @@
  * needs no Prometheus. A condition is reported as soon as it holds, without the alert's `for` delay.
  * test/console/alerts.test.ts fails if the two files disagree.
  */
-import { bytes, latency, percent } from '../format.ts';
+import { bytes, duration, latency, percent } from '../format.ts';
 import type { Problem } from './problems.ts';
 import { FAULTS, percentile, sum } from './rates.ts';
-import type { Activity, Cluster, ClusterActivity, Counters, ShardActivity, StoreSize } from './responses.ts';
+import type { ShardActivity, StoreSize } from '../../platform/metrics/activity-fields.ts';
+import type { ProcessActivity, Cluster, ClusterActivity, Counters } from '../../protocol/responses.ts';
 
 export const THRESHOLDS = {
   windowMs: 300_000,
@@ -17,6 +18,7 @@ export const THRESHOLDS = {
   commitP99Ms: 250,
   contendedShare: 0.5,
   contendedPerSecond: 0.1,
+  longWaitMs: 60_000,
   quotaShare: 0.4,
   fillingRatio: 0.8,
   auditLagMs: 15_000,
@@ -30,7 +32,7 @@ const NOTABLE_P99_MS = 1_000;
 /** The cluster's current counters, and their rates. */
 class Facts {
   readonly cluster: Cluster;
-  readonly processes: readonly Activity[];
+  readonly processes: readonly ProcessActivity[];
   readonly missing: readonly string[];
 
   constructor(cluster: Cluster, { processes, missing }: ClusterActivity) {
@@ -63,8 +65,8 @@ class Facts {
   }
 
   /** Returns the addresses of the matching processes as a list, or '' if there is none. */
-  where(matches: (activity: Activity) => boolean): string {
-    const addressOf = ({ process }: Activity): string =>
+  where(matches: (activity: ProcessActivity) => boolean): string {
+    const addressOf = ({ process }: ProcessActivity): string =>
       this.cluster.processes.find(({ id }) => id === process)?.address ?? process;
     return this.processes.filter(matches).map(addressOf).join(', ');
   }
@@ -80,7 +82,7 @@ function shardIn({ shards }: Counters, shard: string): ShardActivity | undefined
 }
 
 /** The largest size that any process has seen, or undefined if none knows it. */
-export function sizeOf(processes: readonly Activity[], shard: string): StoreSize | undefined {
+export function sizeOf(processes: readonly ProcessActivity[], shard: string): StoreSize | undefined {
   const sizes = processes.flatMap((activity) => shardIn(activity, shard)?.size ?? []);
   return sizes.sort((a, b) => b.bytesInUse - a.bytesInUse)[0];
 }
@@ -187,6 +189,13 @@ export const ALERTS: Readonly<Record<string, Alert>> = {
         `${percent(Math.min(1, share))} of acquires found their lock held ${LATELY}.`,
     ];
   }),
+  HoldfastLongWait: warning(({ processes }) => {
+    const longestMs = Math.max(0, ...processes.map(({ oldestWaitMs = 0 }) => oldestWaitMs));
+    return [
+      longestMs > THRESHOLDS.longWaitMs &&
+        `A client has waited ${duration(longestMs)} for a lock. The Locks page shows who blocks it.`,
+    ];
+  }),
   HoldfastCacheDown: warning((facts) => {
     const where = facts.where(({ cache }) => cache?.up === false);
     return [where && `Redis cannot be used from ${where}. Cached reads are served as strong reads.`];
@@ -204,9 +213,9 @@ export const ALERTS: Readonly<Record<string, Alert>> = {
   }),
   HoldfastAuditBehind: warning((facts) =>
     ['log', 'kafka'].map((stage) => {
-      const lagOf = ({ auditLagMs }: Activity): number => auditLagMs?.[stage] ?? 0;
+      const lagOf = ({ auditLagMs }: ProcessActivity): number => auditLagMs?.[stage] ?? 0;
       const seconds = Math.round(Math.max(0, ...facts.processes.map(lagOf)) / 1_000);
-      const isBehind = (process: Activity): boolean => lagOf(process) > THRESHOLDS.auditLagMs;
+      const isBehind = (process: ProcessActivity): boolean => lagOf(process) > THRESHOLDS.auditLagMs;
       return (
         facts.processes.some(isBehind) &&
         `The audit trail of ${facts.where(isBehind)} is ${seconds} s behind in the stage "${stage}".`

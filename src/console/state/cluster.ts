@@ -1,6 +1,6 @@
 /** The live state of the cluster, which the overview and the shards page both show. */
 import { type Live, useLive } from './live.ts';
-import type { Cluster, ClusterActivity } from './responses.ts';
+import type { Cluster, ClusterActivity } from '../../protocol/responses.ts';
 import { request, requestShared } from './service.ts';
 
 const ACTIVITY_PACE = { everyMs: 1_000, calmMs: 4_000 } as const;

@@ -1,5 +1,5 @@
 /** Groups the locks of the last hour by the beginning of their names, for the heat map. */
-import type { TopHistory } from './responses.ts';
+import type { TopHistory } from '../../protocol/responses.ts';
 
 type LockCounts = TopHistory['locks'][number];
 

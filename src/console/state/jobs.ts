@@ -1,5 +1,5 @@
 /** Reads jobs and their firings, and puts the jobs in order. */
-import type { Firing, Job } from './responses.ts';
+import type { Firing, Job } from '../../protocol/responses.ts';
 import type { Page } from './sections.ts';
 import { readNamed } from './service.ts';
 

@@ -24,6 +24,9 @@ const REST_MS_MAX = { cheap: 5_000, costly: 300_000 } as const;
 /** The rights of a caller seldom change. */
 const FORBIDDEN_REST_MS = 60_000;
 
+/** A report that is incomplete, as during a takeover, is soon read again. */
+const INCOMPLETE_REST_MS = 2_000;
+
 /** Data is out of date once its update has taken this long, although the response may still come. */
 const OVERDUE_MS = 4_000;
 const OVERDUE = new Rejection(0, 'no_response', 'The service has not responded yet.');
@@ -61,10 +64,11 @@ export function useLive<T>(
     let timer = 0;
     let last: string | undefined;
     let paceMs = everyMs;
+    let maxAgeS = 1;
     const next = async (): Promise<void> => {
       const from = performance.now();
       timer = window.setTimeout(() => setLive(markOverdue), OVERDUE_MS);
-      const response = await settle(() => query(last === undefined ? 1 : everyMs / 1_000));
+      const response = await settle(() => query(maxAgeS));
       const at = performance.now();
       if (isOver) return;
       clearTimeout(timer);
@@ -77,8 +81,12 @@ export function useLive<T>(
       const content = contentOf(response.value);
       paceMs = content === last && !response.rejection ? Math.min(calmMs, paceMs * 2) : everyMs;
       last = content;
+      const isPartial = isIncomplete(response.value);
+      if (isPartial) paceMs = Math.min(everyMs, INCOMPLETE_REST_MS);
+      maxAgeS = isPartial ? 1 : everyMs / 1_000;
+      const kind = isPartial ? 'cheap' : cost;
       const restMs = response.rejection?.status === 403 ? FORBIDDEN_REST_MS : paceMs;
-      const earnedMs = response.rejection ? 0 : Math.min(REST_MS_MAX[cost], (at - from) * REST_PER_MS[cost]);
+      const earnedMs = response.rejection ? 0 : Math.min(REST_MS_MAX[kind], (at - from) * REST_PER_MS[kind]);
       timer = window.setTimeout(whenVisible, Math.max(restMs, earnedMs));
     };
     const whenVisible = (): void => {
@@ -106,6 +114,10 @@ function markOverdue<T extends Omit<Live<unknown>, 'reload'>>(live: T): T {
 }
 
 const NOTHING = { value: undefined, at: 0, rejection: undefined } as const;
+
+function isIncomplete(response: unknown): boolean {
+  return Boolean((response as { missing?: readonly string[] } | undefined)?.missing?.length);
+}
 
 /** Leaves out durations, which change in every response. */
 function contentOf(response: unknown): string {

@@ -1,8 +1,14 @@
 /** The lock list's view, which is stored in the URL, and the sorting of locks. */
-import type { LockState } from './responses.ts';
+import type { LockState } from '../../protocol/responses.ts';
 import { readPageNumber } from './sections.ts';
 
 export const MODES = ['exclusive', 'shared', 'semaphore'] as const;
+
+/** What the list shows of a lock. */
+export type ListedLock = Pick<
+  LockState,
+  'name' | 'held' | 'mode' | 'holders' | 'queueLength' | 'heldMs' | 'heldAtLeast'
+>;
 
 const collator = new Intl.Collator('en', { numeric: true });
 
@@ -13,15 +19,16 @@ const SORT_VALUES = {
   held: ({ heldMs }) => heldMs,
   left: ({ holders }) => holders[0]?.expiresInMs,
   waiting: ({ queueLength }) => queueLength,
-} satisfies Record<string, (lock: LockState) => string | number | undefined>;
+} satisfies Record<string, (lock: ListedLock) => string | number | undefined>;
 export type SortKey = keyof typeof SORT_VALUES;
 
 export interface ListView {
   /** The service applies these two filters. */
   readonly prefix: string;
   readonly owner: string;
-  /** The page applies these two filters, to the fetched section. '' is any mode. */
+  /** The page applies this filter, to the fetched section. '' is any mode. */
   readonly mode: string;
+  /** The locks come from /v1/waits instead of a listing. */
   readonly hasWaiters: boolean;
   readonly sort: SortKey;
   readonly isDescending: boolean;
@@ -73,10 +80,10 @@ export function sortedBy(view: ListView, sort: SortKey): ListView {
   return { ...view, sort, isDescending, page: 1 };
 }
 
-/** Applies the view's own filters and its order. */
-export function arrange(locks: readonly LockState[], view: ListView): LockState[] {
+/** Applies the view's own filter and its order. */
+export function arrange(locks: readonly ListedLock[], view: ListView): ListedLock[] {
   const valueOf = SORT_VALUES[view.sort];
-  const compare = (a: LockState, b: LockState): number => {
+  const compare = (a: ListedLock, b: ListedLock): number => {
     const [left, right] = [valueOf(a), valueOf(b)];
     if (left === undefined || right === undefined)
       return Number(left === undefined) - Number(right === undefined);
@@ -86,6 +93,5 @@ export function arrange(locks: readonly LockState[], view: ListView): LockState[
   };
   return locks
     .filter(({ mode }) => view.mode === '' || mode === view.mode)
-    .filter(({ queueLength }) => !view.hasWaiters || queueLength > 0)
     .sort((a, b) => compare(a, b) || collator.compare(a.name, b.name));
 }

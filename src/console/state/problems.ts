@@ -1,5 +1,5 @@
 /** Describes the cluster's problems in sentences, most serious first. */
-import type { Cluster, Process, Shard } from './responses.ts';
+import type { Cluster, Process, Shard } from '../../protocol/responses.ts';
 import type { Rates } from './rates.ts';
 import { counted, duration } from '../format.ts';
 

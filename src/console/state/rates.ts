@@ -1,5 +1,5 @@
 /** Computes rates from two samples of the counters. */
-import type { Activity } from './responses.ts';
+import type { ProcessActivity } from '../../protocol/responses.ts';
 
 export interface Rates {
   /** All responses per second. */
@@ -33,8 +33,8 @@ export const HELD: readonly string[] = ['lock_held', 'wait_timeout', 'mode_confl
  * @returns undefined if no process has two samples
  */
 export function ratesBetween(
-  before: ReadonlyMap<string, Activity>,
-  now: readonly Activity[],
+  before: ReadonlyMap<string, ProcessActivity>,
+  now: readonly ProcessActivity[],
 ): Rates | undefined {
   const errors = new Map<string, number>();
   const durations: number[] = [];

@@ -1,31 +1,35 @@
 /** A claim in a session often has no owner of its own. The console then shows the owner of the session. */
-import { useRef } from 'preact/hooks';
-import { type Live, useLive } from './live.ts';
-import type { Holder, LockList, LockState } from './responses.ts';
-import { request } from './service.ts';
+import type { LockHolder, LockState } from '../../protocol/responses.ts';
+import { useLive } from './live.ts';
+import { lockPath, readNamed } from './service.ts';
 
 /** A session's owner never changes, so this mainly retries a failed request. */
 const EVERY_MS = 30_000;
 
-export function withSessionOwners(
-  holders: readonly Holder[],
-  sessionOwners: LockState['sessionOwners'],
-): readonly Holder[] {
+export function withSessionOwners({ holders, sessionOwners }: LockState): readonly LockHolder[] {
   return holders.map((one) => ({ ...one, owner: one.owner || (sessionOwners?.[one.fencingToken] ?? '') }));
 }
 
-/** Only listings have the owners of sessions, so the lock is listed whenever its holders without an owner change. */
-export function useSessionOwners(
+/**
+ * Rankings and batches lack the owners of sessions, so this reads the lock if its oldest holder has no owner.
+ *
+ * @param known holders whose sessions have been looked up
+ */
+export function useSessionOwner(
   name: string,
-  holders: readonly Holder[],
-): { holders: readonly Holder[]; listing: Live<LockList> } {
-  const tokens = holders.filter(({ owner }) => owner === '').map(({ fencingToken }) => fencingToken);
-  const read = (): Promise<LockList> =>
-    request(`locks?${new URLSearchParams({ prefix: name, sessionOwners: 'true' })}`);
-  const listing = useLive(tokens.join(), tokens.length > 0 ? read : undefined, EVERY_MS);
-  // The holders that remain keep their owners until the next response.
-  const known = useRef<LockState['sessionOwners']>(undefined);
-  if (listing.value !== undefined)
-    known.current = listing.value.locks.find((lock) => lock.name === name)?.sessionOwners;
-  return { holders: withSessionOwners(holders, known.current), listing };
+  holders: readonly LockHolder[],
+  known: readonly LockHolder[] = [],
+): readonly LockHolder[] {
+  const token = holders.at(0)?.owner === '' ? holders[0].fencingToken : undefined;
+  const isOldest = ({ fencingToken }: LockHolder): boolean => fencingToken === token;
+  const read = (): Promise<LockState> => readNamed(`${lockPath(name)}?waiters=true`, name);
+  const state = useLive(
+    String(token),
+    token === undefined || known.some(isOldest) ? undefined : read,
+    EVERY_MS,
+  );
+  if (token === undefined) return holders;
+  const found = known.find(isOldest) ?? state.value?.holders.find(isOldest);
+  const ownerUnknown = found === undefined || found.ownerUnknown;
+  return [{ ...holders[0], owner: found?.owner ?? '', ownerUnknown }, ...holders.slice(1)];
 }

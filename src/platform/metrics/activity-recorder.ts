@@ -4,14 +4,20 @@
  */
 import type { Clock } from '../clock.ts';
 import { LIMITS } from '../limits.ts';
-import type { Activity } from './activity.ts';
-import { Field, SampleLog, sampleOf } from './samples.ts';
+import type { Activity } from './activity-fields.ts';
+import { Field, type Sample, SampleLog, sampleOf } from './samples.ts';
 
 /** The windows over which deploy/prometheus/alerts.yml computes rates. */
 export const ALERT_WINDOWS_MS = [300_000, 900_000];
 
 interface Reading extends Partial<Activity> {
   readonly atMs: number;
+}
+
+interface Report extends Activity {
+  readonly atMs: number;
+  readonly earlier: Readonly<Record<number, Reading>>;
+  readonly samples?: readonly Sample[];
 }
 
 export class ActivityRecorder {
@@ -50,7 +56,7 @@ export class ActivityRecorder {
    *
    * @param historyMs if positive, `samples` has the samples of this many past ms
    */
-  report(historyMs = 0): object {
+  report(historyMs = 0): Report {
     const atMs = this.clock.now();
     const startOf = (windowMs: number): Reading =>
       this.readings.findLast((reading) => atMs - reading.atMs >= windowMs) ?? this.readings[0];

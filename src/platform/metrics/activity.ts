@@ -4,15 +4,16 @@
  */
 import { CODES } from '../errors.ts';
 import { Kind, KIND_NAMES } from '../op.ts';
+import type { Activity, ShardActivity } from './activity-fields.ts';
 import {
   DURATION_BOUNDS_MS,
   histogramSize,
+  oldestWaitMsOf,
   SPAN_BOUNDS_MS,
-  type StoreSize,
   type WorkerCounters,
 } from './counters.ts';
 import type { MetricsSources } from './registry.ts';
-import { type ResourceUse, resourceUses } from './space.ts';
+import { resourceUses } from './space.ts';
 
 const ERRORS = Object.entries(CODES);
 /** Op kinds from this index to `confirm` are internal steps that only fronts send. Clients never see them. */
@@ -20,44 +21,6 @@ const INNER_KINDS_FROM = KIND_NAMES.indexOf('session.join');
 const CLIENT_KINDS = [...KIND_NAMES.keys()].slice(1, INNER_KINDS_FROM).concat(Kind.downgrade, Kind.adopt);
 /** The ops that never wait for another client's lock, so that their duration is the service's own. */
 export const LATENCY_KINDS: readonly number[] = [Kind.renew, Kind.release, Kind.get, Kind.verify];
-
-export interface Activity {
-  /** Successful responses, by op. */
-  readonly ops: Readonly<Record<string, number>>;
-  /** Error responses, by code. */
-  readonly errors: Readonly<Record<string, number>>;
-  /** Non-cumulative histogram of response times. The last count is for responses slower than every bound. */
-  readonly durations: { readonly boundsMs: readonly number[]; readonly counts: readonly number[] };
-  /** Current claims and waiters in the slots that this process owns. */
-  readonly held: number;
-  readonly waiters: number;
-  /** Like `durations.counts`, for LATENCY_KINDS only. */
-  readonly latencies: readonly number[];
-  /** Responses to acquires, and how many of these acquires found their lock held. */
-  readonly acquires: number;
-  readonly contended: number;
-  readonly shards: readonly ShardActivity[];
-  readonly space: readonly ResourceUse[];
-  /** `wrong` counts the cached reads that failed their check. Undefined without Redis. */
-  readonly cache: { readonly up: boolean; readonly wrong: number } | undefined;
-  /** The stages of the audit trail that are failing now. */
-  readonly auditStuck: readonly string[];
-  /** By reader of the audit trail: how far it is behind. */
-  readonly auditLagMs: Readonly<Record<string, number>>;
-}
-
-interface ShardActivity {
-  readonly name: string;
-  readonly up: boolean;
-  readonly held: number;
-  readonly waiters: number;
-  /** Like `durations.counts`, for commits. */
-  readonly commits: readonly number[];
-  readonly commitsTooLarge: number;
-  readonly failingTasks: readonly string[];
-  readonly leaderAway: boolean;
-  readonly size: StoreSize | undefined;
-}
 
 type Sources = Pick<MetricsSources, 'writers' | 'shardNames' | 'cache' | 'audit'>;
 
@@ -83,6 +46,7 @@ export function activityOf({ writers, shardNames, cache, audit }: Sources): Acti
     durations: { boundsMs: DURATION_BOUNDS_MS, counts: durationsOf(CLIENT_KINDS) },
     held: total(shards, ({ held }) => held),
     waiters: total(shards, ({ waiters }) => waiters),
+    oldestWaitMs: oldestWaitMsOf(workers),
     latencies: durationsOf(LATENCY_KINDS),
     acquires: acquiresWith(0) + total(ERRORS, ([, { wire }]) => acquiresWith(wire)),
     contended:

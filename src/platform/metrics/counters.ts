@@ -16,12 +16,13 @@
 import { Reason } from './general-path.ts';
 import { OVERLOAD_REASONS, type OverloadReason } from './overload-reasons.ts';
 import { LIMITS } from '../limits.ts';
+import type { SpaceUse, StoreSize } from './activity-fields.ts';
 
 /** Op kinds from op.ts, with spare capacity. */
 const KINDS = 32;
 /** Wire codes from errors.ts (0 is success), with spare capacity. */
 const CODES = 64;
-const GAUGES = 16;
+const GAUGES = 17;
 
 /** Upper bounds of the op and commit duration buckets, in milliseconds. */
 export const DURATION_BOUNDS_MS: readonly number[] = [
@@ -38,19 +39,6 @@ export const COMMIT_OPS_BOUNDS: readonly number[] = [
 ];
 
 /** How full a shard's store is. `quotaBytes` is 0 if the quota is unknown or unlimited. */
-export interface StoreSize {
-  readonly bytes: number;
-  readonly bytesInUse: number;
-  readonly quotaBytes: number;
-  readonly noSpace: boolean;
-}
-
-/** The use of a resource as a multiple of its watermark, and whether ops that add state are rejected. */
-export interface SpaceUse {
-  readonly ratio: number;
-  readonly isFull: boolean;
-}
-
 /** A worker's standby copies on one shard: how many, and for how long any has been missing or behind. */
 export interface StandbyState {
   readonly slots: number;
@@ -103,6 +91,7 @@ const SIZE_AT = UP_AT + 6;
 const STANDBY_AT = UP_AT + 10;
 const STORE_USE_AT = UP_AT + 12;
 const COMPACTION_LAG_AT = UP_AT + 15;
+const OLDEST_WAIT_AT = UP_AT + 16;
 const TOO_LARGE_AT = UP_AT + GAUGES;
 const RESENT_AT = TOO_LARGE_AT + 1;
 const ABANDONED_AT = RESENT_AT + 1;
@@ -227,6 +216,10 @@ export class WorkerCounters {
     this.cells[this.shardAt(shard) + WAITERS_AT] = waiters;
   }
 
+  setOldestWait(shard: number, ms: number): void {
+    this.cells[this.shardAt(shard) + OLDEST_WAIT_AT] = ms;
+  }
+
   /**
    * @param region the leader's region, as a 1-based index into the place's regions; 0 if unknown
    * @param isAway whether the slots' owners are in a different region than the leader
@@ -342,6 +335,10 @@ export class WorkerCounters {
     return this.cells[this.shardAt(shard) + WAITERS_AT];
   }
 
+  oldestWaitMs(shard: number): number {
+    return this.cells[this.shardAt(shard) + OLDEST_WAIT_AT];
+  }
+
   /** Returns undefined if the store has not reported its size. */
   size(shard: number): StoreSize | undefined {
     const [bytes, bytesInUse, quotaBytes, noSpace] = this.cells.subarray(this.shardAt(shard) + SIZE_AT);
@@ -448,4 +445,8 @@ export class WorkerCounters {
   private add(at: number, sum: Float64Array): void {
     for (let i = 0; i < sum.length; i++) sum[i] += this.cells[at + i];
   }
+}
+
+export function oldestWaitMsOf(workers: readonly WorkerCounters[]): number {
+  return Math.max(0, ...workers.flatMap((one) => one.shardNames.map((_, shard) => one.oldestWaitMs(shard))));
 }

@@ -14,6 +14,7 @@ import {
   EVICTION_CAUSES,
   SPAN_BOUNDS_MS,
   histogramSize,
+  oldestWaitMsOf,
   type WorkerCounters,
 } from './counters.ts';
 import { addOverloadMetrics, type OverloadState } from './overload.ts';
@@ -292,6 +293,11 @@ export class Metrics {
     );
     this.addGauge('holdfast_waiters', 'Claims waiting now, in the slots this process owns.', () =>
       this.overShards((worker, shard) => worker.waiters(shard)),
+    );
+    this.addGauge(
+      'holdfast_oldest_wait_seconds',
+      'The longest wait now, in the slots this process owns. Standbys do not count.',
+      () => oldestWaitMsOf(this.workers) / 1_000,
     );
     this.addGauge(
       'holdfast_longest_ttl_seconds',

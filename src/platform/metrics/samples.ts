@@ -3,7 +3,7 @@
  * which is also the form in which processes exchange it. Add new fields only at the end.
  */
 import { LIMITS } from '../limits.ts';
-import type { Activity } from './activity.ts';
+import type { Activity } from './activity-fields.ts';
 import { DURATION_BOUNDS_MS } from './counters.ts';
 
 export type Sample = readonly number[];

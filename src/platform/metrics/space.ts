@@ -1,16 +1,11 @@
 /** How full the resources are that lock state fills (worker/shard/watermark.ts). */
 import { Gauge, type Registry } from 'prom-client';
 import { residentBytes } from '../resources/process-memory.ts';
-import type { SpaceUse, WorkerCounters } from './counters.ts';
+import type { ResourceUse, SpaceUse } from './activity-fields.ts';
+import type { WorkerCounters } from './counters.ts';
 
 /** From this use on, a resource is reported as filling up, as by the alert HoldfastFillingUp. */
 export const FILLING_RATIO = 0.8;
-
-export interface ResourceUse extends SpaceUse {
-  readonly resource: 'memory' | 'disk' | 'etcd_quota';
-  /** Empty for memory. */
-  readonly shard: string;
-}
 
 /** Each resource as its fullest worker sees it. */
 export function resourceUses(

@@ -7,9 +7,10 @@
  *   list      0:u40, with a `sessionFilter`      the same; the filter ends the metadata     page.ts
  *   jobs      0:u56                             key, metadata, argument and ttlMs          page.ts
  *   sessions  0:u48                             owner                                      page.ts
- *   activity  log2(historyMs):u8, or 0                                                     activity.ts
- *   relay     0:u16                             metadata: the call                         activity.ts
+ *   activity  log2(historyMs):u8, or 0                                                     json-response.ts
+ *   relay     0:u16                             metadata: the call                         json-response.ts
  *   top       order:u8 isHistory:u8 limit:u16   key: the prefix                            top.ts
+ *   waits     withStandbys:u8 0:u56             key: `readable`; metadata: `prefix`        waits.ts
  */
 import { Buffer } from 'node:buffer';
 import { Kind, Op } from '../../platform/op.ts';
@@ -54,8 +55,17 @@ export interface BusiestQuery extends TopQuery {
   readonly prefix: Uint8Array;
 }
 
+/** The locks with waiters whose keys begin with `prefix`, and long waits among those that begin with `readable`. */
+export interface WaitsQuery {
+  readonly type: 'waits';
+  readonly readable: Uint8Array;
+  /** Begins with `readable`. */
+  readonly prefix: Uint8Array;
+  readonly withStandbys: boolean;
+}
+
 /** A worker scans its slots for these. */
-export type ScanQuery = ListQuery | JobsQuery | SessionsQuery | BusiestQuery;
+export type ScanQuery = ListQuery | JobsQuery | SessionsQuery | BusiestQuery | WaitsQuery;
 
 /** The front of the other process responds to the last two. */
 export type Query =
@@ -71,6 +81,7 @@ const TYPES_BY_TOKEN_LENGTH: Partial<Record<number, Query['type']>> = {
   4: 'top',
   6: 'sessions',
   7: 'jobs',
+  8: 'waits',
 };
 const WITH_SESSIONS: Uint8Array = new Uint8Array(3);
 const WITH_FILTER: Uint8Array = new Uint8Array(5);
@@ -107,6 +118,8 @@ export function readQuery(op: Op): Query {
       return { type, prefix, cursor: { slot: op.argument, key: metadata }, limit: op.ttlMs };
     case 'sessions':
       return { type, owner: string(op.ownerAt, op.ownerLength) };
+    case 'waits':
+      return { type, readable: prefix, prefix: metadata, withStandbys: token[0] === 1 };
     case 'activity':
       return { type, historyMs: token[0] === 0 ? 0 : 2 ** token[0] };
     case 'relay':
@@ -139,6 +152,10 @@ export function queryOp(query: Query, op = new Op()): Op {
       return withStrings(op, { key: query.prefix, token: new Uint8Array(7), metadata: query.cursor.key });
     case 'sessions':
       return withStrings(op, { token: new Uint8Array(6), owner: query.owner });
+    case 'waits': {
+      const token = new Uint8Array(8).fill(Number(query.withStandbys), 0, 1);
+      return withStrings(op, { key: query.readable, token, metadata: query.prefix });
+    }
     case 'activity': {
       const exponent = Math.ceil(Math.log2(Math.max(1, query.historyMs)));
       return withStrings(op, { token: Uint8Array.of(Math.min(255, exponent)) });

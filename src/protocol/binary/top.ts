@@ -1,12 +1,5 @@
-/**
- * A worker's response to the query for the busiest locks (queries.ts).
- *
- * The response is JSON, in the section that listings use for their page. JSON is fast enough, because
- * users and dashboards send this query only a few times per minute.
- */
-import { Buffer } from 'node:buffer';
+/** A worker's response to the query for the busiest locks (queries.ts), which travels as JSON. */
 import type { Held, Holder } from '../claim-fields.ts';
-import type { OpResponse } from './response.ts';
 
 /** contention: waits and rejections; rate: grants; held: the time since the oldest grant. */
 export const TOP_ORDERS = ['contention', 'rate', 'held'] as const;
@@ -41,9 +34,6 @@ export interface TopResponse {
   /** The minute of the newest counts, in minutes since 1970. */
   readonly minute: number;
   readonly locks: readonly TopLock[];
-}
-
-export function readTopResponse({ detailBytes, detailAt, detailLength }: OpResponse): TopResponse {
-  const text = Buffer.from(detailBytes.buffer, detailBytes.byteOffset + detailAt, detailLength);
-  return JSON.parse(text.toString()) as TopResponse;
+  /** The slots that the response covers. The previous release doesn't say. */
+  readonly slots?: readonly number[];
 }

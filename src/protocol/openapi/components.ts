@@ -3,6 +3,7 @@ import { claim, session } from '../claim-fields.ts';
 import * as jobs from './job-schemas.ts';
 import * as ops from './op-schemas.ts';
 import * as schemas from './schemas.ts';
+import { waits } from './wait-schemas.ts';
 
 export const COMPONENTS = {
   AcquireBody: schemas.acquireBody,
@@ -23,9 +24,10 @@ export const COMPONENTS = {
   SkipBody: jobs.skipBody,
   TopLocks: schemas.topLocks,
   TopHistory: schemas.topHistory,
+  Waits: waits,
   Verdict: schemas.verdict,
   Released: schemas.released,
-  Session: session.extend({ forced: schemas.forced }),
+  Session: session.extend({ forced: ops.forced }),
   BatchResults: ops.batchResults,
   PlanBody: schemas.planBody,
   ShardsBody: schemas.shardsBody,

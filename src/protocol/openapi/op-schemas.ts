@@ -2,13 +2,13 @@
 import * as z from 'zod';
 import { LIMITS } from '../../platform/limits.ts';
 import { ACQUIRE_OPTIONS } from '../acquire-options.ts';
+import { FORCED_MAX } from '../binary/trailers.ts';
 import { claim, session } from '../claim-fields.ts';
 import { conditional, has, without } from './rules.ts';
 import {
   ACQUIRE_RULES,
   acquireOf,
   adoptBody,
-  forced,
   jsonSchema,
   lockName,
   lockState,
@@ -22,6 +22,14 @@ import {
   VERIFY_RULES,
   verifyBody,
 } from './schemas.ts';
+
+export const forced = z
+  .array(z.int().min(0))
+  .max(FORCED_MAX)
+  .optional()
+  .describe(
+    'Only from a keep-alive: verify the locks with these fencing tokens, which may have been forced out. 0 means all locks',
+  );
 
 const own = { name: lockName, lockToken };
 const outcome = z.enum(['succeeded', 'failed']).optional().describe("The outcome of the claim's firing");

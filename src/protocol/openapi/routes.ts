@@ -282,6 +282,18 @@ export const ROUTES = {
     responses: { 200: 'TopHistory' },
     errors: TOP_ERRORS,
   },
+  getWaits: {
+    method: 'GET',
+    path: '/v1/waits',
+    summary: 'List the locks that have waiters, and possible deadlocks',
+    parameters: [
+      PREFIX,
+      PAGE_LIMIT,
+      query('standbys', FLAG, 'Also show the waits that last for ever by design'),
+    ],
+    responses: { 200: 'Waits' },
+    errors: TOP_ERRORS,
+  },
   runBatch: {
     method: 'POST',
     path: '/v1/batch',

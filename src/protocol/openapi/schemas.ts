@@ -9,12 +9,12 @@ import { CODES, type ErrorCode } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { ACQUIRE_OPTIONS, type AcquireOption } from '../acquire-options.ts';
 import { TOP_ORDERS } from '../binary/top.ts';
-import { FORCED_MAX } from '../binary/trailers.ts';
 import {
   CLAIM_FIELDS,
   durationMs,
   held,
   holder,
+  identity,
   stateHolder,
   TOKEN_TEXT,
   verified,
@@ -148,20 +148,12 @@ export const released = z.object({
   released: z.int().min(0).describe('How many claims were ended'),
 });
 
-export const forced = z
-  .array(z.int().min(0))
-  .max(FORCED_MAX)
-  .optional()
-  .describe(
-    'Only from a keep-alive: verify the locks with these fencing tokens, which may have been forced out. 0 means all locks',
-  );
-
 export const lockState = z.object({
   name,
   held: z.boolean(),
   mode: mode.optional(),
   limit,
-  holders: z.array(stateHolder),
+  holders: z.array(stateHolder.extend({ ...held.partial().shape, ...identity.shape })),
   queueLength: z.int().min(0),
   ...held.partial().shape,
   waiters: z.array(waiter).optional(),
@@ -184,7 +176,9 @@ export const lockState = z.object({
 export const lockList = z.object({ locks: z.array(lockState), nextCursor: z.string().optional() });
 
 const topCount = z.int().min(0);
-const missing = z.array(z.string()).describe('Ids of the processes that did not respond in time');
+const missing = z
+  .array(z.string())
+  .describe('Empty if the result is complete. Else the ids of the processes that did not respond, or slots');
 export const topLocks = z.object({
   by: z.enum(TOP_ORDERS),
   windowMs: durationMs.describe('The period over which waited and taken are counted'),
@@ -319,6 +313,7 @@ export const shardsStatus = z.object({
   paused: z.boolean(),
   movesPerSecond: count,
   slotsToMove: count,
+  slotsInChange: count.describe('How many slots the running change moves in all; 0 once it is complete'),
   obstacles: z.array(z.string()),
   shards: z.array(
     z.object({

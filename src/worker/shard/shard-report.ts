@@ -3,12 +3,17 @@
  * metrics.
  */
 import type { Slot } from '../../lock/slot.ts';
-import type { EvictionCause, SpaceUse } from '../../platform/metrics/counters.ts';
+import { oldestWaitMs } from '../../lock/wait-times.ts';
+import type { SpaceUse } from '../../platform/metrics/activity-fields.ts';
+import type { EvictionCause } from '../../platform/metrics/counters.ts';
 import { type Outage, outageOf } from '../../storage/outage.ts';
 import { EMPTY } from '../../storage/slots/halt.ts';
 import { CommitTooLarge, type ShardError, type ShardStatus } from '../../storage/store.ts';
 import type { WorkerLog } from '../channel/messages.ts';
 import type { WorkerWith } from './dependencies.ts';
+
+/** Finding the oldest wait visits every waiter. */
+const TIME_WAITS_EVERY_MS = 1_000;
 
 type Dependencies = WorkerWith<'worker' | 'clock' | 'counters' | 'emit'>;
 
@@ -18,6 +23,7 @@ export class ShardReport {
   private readonly shard: string;
   private readonly index: number;
   private readonly dependencies: Dependencies;
+  private waitsTimedAt = -Infinity;
   /** Reads and commits can fail separately, for example when etcd is full or has no quorum. */
   private readOutage: Outage | undefined;
   private commitOutage: Outage | undefined;
@@ -137,12 +143,18 @@ export class ShardReport {
   countClaims(ownedSlots: Iterable<{ readonly slot: Slot }>): void {
     let held = 0;
     let waiting = 0;
+    let oldestMs = 0;
+    const now = this.dependencies.clock.now();
+    const timesWaits = now >= this.waitsTimedAt + TIME_WAITS_EVERY_MS;
     for (const { slot } of ownedSlots) {
+      if (timesWaits) oldestMs = Math.max(oldestMs, oldestWaitMs(slot, now));
       held += slot.claims.held;
       waiting += slot.claims.waiting;
     }
     this.dependencies.counters.setHeld(this.index, held);
     this.dependencies.counters.setWaiters(this.index, waiting);
+    if (timesWaits) this.waitsTimedAt = now;
+    if (timesWaits || waiting === 0) this.dependencies.counters.setOldestWait(this.index, oldestMs);
   }
 
   /**

@@ -2,7 +2,7 @@
  * The one rule for a resource that lock state fills: above its watermark, ops that add state are rejected
  * (worker/ops/growth.ts), and all others go on. memory-space.ts and storage-space.ts do the measuring.
  */
-import type { SpaceUse } from '../../platform/metrics/counters.ts';
+import type { SpaceUse } from '../../platform/metrics/activity-fields.ts';
 import type { OverloadReason } from '../../platform/metrics/overload-reasons.ts';
 
 /** A shortage lasts until the use is this far below the watermark, so that it doesn't begin anew with each lock. */

@@ -160,7 +160,7 @@ describe('inspecting locks', () => {
     await using one = await live.client({ owner: 'a' }).acquire('see/1');
     await using _ = await live.client({ owner: 'b' }).acquire('see/2', { mode: 'semaphore', limit: 3 });
     const { stdout } = await call(['get', 'see/1']);
-    expect(stdout).toMatch(new RegExp(`^see/1\texclusive\ta\t${one.fencingToken}\t\\d+s\t0\n$`));
+    expect(stdout).toMatch(new RegExp(`^see/1\texclusive\ta\t${one.fencingToken}\t\\d+s\t0\t[\\d.ms]+\n$`));
     expect(await json('get', 'see/none')).toMatchObject({ name: 'see/none', held: false, holders: [] });
     const rows = (await call(['ls', 'see/'])).stdout.trimEnd().split('\n').sort();
     expect(rows.map((row) => row.split('\t').slice(0, 3))).toEqual([

@@ -303,6 +303,7 @@ describe('callers with all combinations of namespaces, prefixes and rights', () 
     'POST /v1/jobs/{name}/skip': ['force', { key: 'done' }],
     'GET /v1/top': ['see', '?by=held'],
     'GET /v1/top/history': ['see', '?by=rate'],
+    'GET /v1/waits': ['see'],
     'POST /v1/batch': ['anything', { ops: locks.map(({ name }) => ({ op: 'get', name })) }],
     'POST /v1/sessions': ['take', {}],
     'PUT /v1/sessions': ['take'],

@@ -5,6 +5,7 @@ import { PATIENT_SERVER } from '../../../harness/servers/failure-timeout.ts';
 import { Owners } from '../../../harness/servers/owners.ts';
 import type { Processes } from '../../../harness/servers/processes.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
+import { HttpClient } from '../http.ts';
 import { barriersOn } from './browser.ts';
 import { useScene } from './scene.ts';
 
@@ -79,5 +80,57 @@ describe.skipIf(etcdMissing)('three processes on etcd', () => {
     await lock.getByText('1 claim released by force.').waitFor();
     const addresses = overview.getByRole('table', { name: 'Processes' }).getByRole('rowheader');
     await until(async () => expect(await addresses.allTextContents()).toHaveLength(2), { timeout: 60_000 });
+  });
+
+  test('during a failover, no page or report denies a deadlock, and no standby counts as blocked', async () => {
+    const [survivor, other, victim] = processes.places;
+    await victim.start();
+    await processes.settled();
+    const owners = await Owners.read(endpoints);
+    const names = Array.from({ length: 100 }, (_, i) => `cycle-${i}`);
+    const [leader, first, second] = names.filter((one) => owners.addressOf(one) === victim.address);
+    const enqueue = async (name: string, owner: string, standby: string): Promise<void> => {
+      const headers = { 'holdfast-standby': standby };
+      const request = { body: { owner, waitMs: 300_000 }, headers, timeoutMs: 300_000 };
+      scene.http.call('POST', `/v1/locks/${name}`, request).catch(() => {});
+      await until(async () => (await scene.http.get(name)).body.queueLength > 0);
+    };
+    await scene.http.acquire(leader, HOLDER);
+    await enqueue(leader, 'follower', 'true');
+    await scene.http.acquire(first, { ...HOLDER, owner: 'a' });
+    await scene.http.acquire(second, { ...HOLDER, owner: 'b' });
+    await enqueue(second, 'a', 'false');
+    await enqueue(first, 'b', 'false');
+    const page = await scene.open('#/locks');
+    await page.getByText('Possible deadlock').waitFor();
+    expect(await barriersOn(page)).toEqual([]);
+
+    victim.freeze();
+    await page.getByText('The list of waits is incomplete').waitFor();
+    const killed = victim.kill();
+    for (let isComplete = false; !isComplete;) {
+      const [waits, top] = await Promise.all(
+        ['waits', 'top?by=held&prefix=cycle-'].map(
+          async (path) => (await scene.http.call('GET', `/v1/${path}`)).body,
+        ),
+      );
+      if (waits.missing.length === 0) expect(waits.cycles).toHaveLength(1);
+      if (top.missing.length === 0) expect(top.locks).toHaveLength(3);
+      expect(JSON.stringify(waits)).not.toContain('follower');
+      expect(await page.getByText(/Nobody is blocked|Longest held: none/).count()).toBe(0);
+      isComplete = waits.missing.length + top.missing.length === 0;
+    }
+    await killed;
+    await page.getByText('Possible deadlock').waitFor();
+    await page.getByText('is incomplete').waitFor({ state: 'detached' });
+    await page.getByLabel('Show the standbys').check();
+    await page.getByRole('table', { name: 'Longest waits' }).getByText('follower').waitFor();
+
+    for (const name of [first, second])
+      await scene.http.call('DELETE', `/v1/locks/${name}?force=true&reason=test`);
+    for (const { server } of [survivor, other]) {
+      const metrics = async () => (await new HttpClient(server.url).call('GET', '/metrics')).body;
+      await until(async () => expect(await metrics()).toContain('\nholdfast_oldest_wait_seconds 0\n'));
+    }
   });
 });

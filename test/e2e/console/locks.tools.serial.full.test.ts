@@ -79,8 +79,44 @@ test('a forced release whose response is lost can be retried', async () => {
   await page.keyboard.press('Enter');
   await page.getByText('1 claim may still be held. It is safe to try again.').waitFor();
   await page.keyboard.press('Enter');
-  await page.getByText('1 claim released by force.').waitFor();
+  await page.getByText('it is unknown what ended it.').waitFor();
+  expect(await page.getByText('released by force.').count()).toBe(0);
   expect(await ownersOf('retried')).toEqual(['next']);
+});
+
+test('the old holder is gone by the time that a forced release is reported', async () => {
+  await acquire('gone', { ...LONG, owner: 'old holder' });
+  const page = await open('#/lock/gone');
+  await page.getByRole('button', { name: 'Release by force' }).click();
+  await page.route('**/v1/locks/gone?waiters=true', () => {});
+  await page.getByLabel('Reason').fill('it hangs');
+  await page.keyboard.press('Enter');
+  await page.getByText('1 claim released by force.').waitFor();
+  expect(await page.getByRole('table', { name: 'Holder' }).count()).toBe(0);
+});
+
+test('"With waiters" finds a waiter that came after the list was loaded', async () => {
+  await acquire('late', { ...LONG, owner: 'early' });
+  const page = await open('#/locks?prefix=late');
+  await page.getByRole('table', { name: '1 lock' }).waitFor();
+  await enqueue('late', LONG);
+  await page.getByLabel('With waiters').check();
+  await page.getByRole('row', { name: /^late early .* 1$/ }).waitFor({ timeout: 10_000 });
+  expect(await barriersOn(page)).toEqual([]);
+});
+
+test('the pager leaves the focus on the link that was pressed', async () => {
+  await scene.http.batch(
+    Array.from({ length: 120 }, (_, i) => ({ op: 'acquire', name: `paged-${i}`, ...LONG })),
+  );
+  const page = await open('#/locks?prefix=paged-');
+  await page.getByRole('link', { name: 'Next' }).focus();
+  for (const shown of ['Page 2 of 3', 'Page 3 of 3']) {
+    await page.keyboard.press('Enter');
+    await page.getByText(shown).waitFor();
+    expect(await page.locator(':focus').textContent()).toBe('Next');
+  }
+  expect(await barriersOn(page)).toEqual([]);
 });
 
 test.for(['team/db', 'team?db', 'team 100%'])('a typed address opens the lock %s', async (name) => {

@@ -73,6 +73,7 @@ describe('Metrics', () => {
       ['holdfast_longest_ttl_seconds', 'gauge'],
       ['holdfast_held', 'gauge'],
       ['holdfast_waiters', 'gauge'],
+      ['holdfast_oldest_wait_seconds', 'gauge'],
       ['holdfast_shard_up', 'gauge'],
       ['holdfast_commit_duration_seconds', 'histogram'],
       ['holdfast_commit_ops', 'histogram'],

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { readActivity, writeActivity } from '../../../src/protocol/binary/activity.ts';
+import { readJsonResponse, writeJsonResponse } from '../../../src/protocol/binary/json-response.ts';
 import {
   addClaimEntry,
   OpResponse,
@@ -146,7 +146,7 @@ test('an entry may have many holders', () => {
 test('an activity report is read back', () => {
   const out = new ResponseBytes();
   const response = new OpResponse();
-  writeActivity(out, 7, '{"ops":{}}');
+  writeJsonResponse(out, 7, '{"ops":{}}');
   readResponse(out, 0, response);
-  expect([response.id, readActivity(response)]).toEqual([7, { ops: {} }]);
+  expect([response.id, readJsonResponse(response)]).toEqual([7, { ops: {} }]);
 });

@@ -36,6 +36,6 @@ it('lists a lock from before the overflow as held longer than one from after it'
   const slots = { slots: 1, armedSlot: () => rig.slot, clock: { now: () => rig.now } };
   const scan = new LongestHeld().find(new Uint8Array(0), slots);
   scan.next();
-  const found = scan.next().value!;
+  const found = scan.next().value!.claims;
   expect(found.map(({ fencingToken }) => fencingToken)).toEqual([1, 2]);
 });

@@ -8,7 +8,7 @@
  * Samples carry the monotonic time of their process, so the wall clocks of the processes may disagree.
  */
 import { LIMITS } from '../../../platform/limits.ts';
-import type { Activity } from '../../../platform/metrics/activity.ts';
+import type { Activity } from '../../../platform/metrics/activity-fields.ts';
 import { DURATION_BOUNDS_MS } from '../../../platform/metrics/counters.ts';
 import {
   BUCKETS,
@@ -18,6 +18,7 @@ import {
   SampleLog,
   sampleOf,
 } from '../../../platform/metrics/samples.ts';
+import type { ActivityHistory, HistoryStep } from '../../../protocol/responses.ts';
 
 /** A process's response to an activity query. */
 export interface ActivityReport extends Partial<Activity> {
@@ -78,7 +79,7 @@ export class ClusterHistory {
   }
 
   /** Returns the last `rangeMs` before `at`, in steps. Steps for which no process has data are left out. */
-  report(rangeMs: number, at: Moment): object {
+  report(rangeMs: number, at: Moment): Omit<ActivityHistory, 'missing'> {
     const stepMs = rangeMs <= LIMITS.activityFineMs ? LIMITS.activityStepMs : LIMITS.activityCoarseStepMs;
     const steps = stepEnds(rangeMs, stepMs, at).map((end): Step => ({
       end,
@@ -152,7 +153,7 @@ class Interpolator {
   }
 }
 
-function bodyOf({ end, sums, from, to }: Step, { now, wallMs }: Moment): object {
+function bodyOf({ end, sums, from, to }: Step, { now, wallMs }: Moment): HistoryStep {
   const perSecond = (count: number): number => Math.round((count * 1e6) / (to - from)) / 1_000;
   const histogram = (field: number): number[] => {
     const rates = Array.from(sums.subarray(field, field + BUCKETS), perSecond);

@@ -29,7 +29,9 @@ import { OneRequest, readFields, submitOne } from './handlers/ops.ts';
 import { serveAudit, serveHistory } from './handlers/history.ts';
 import { jobsSeenBy, readJobRequest } from './handlers/jobs.ts';
 import { submitListing } from './handlers/listing.ts';
-import { submitTop, type TopContext } from './handlers/top.ts';
+import type { WorkersContext } from './handlers/survey.ts';
+import { submitTop } from './handlers/top.ts';
+import { submitWaits } from './handlers/waits.ts';
 import { type BoundRoute, type Endpoint, JOBS, LOCKS, Router } from './router.ts';
 import { SharedResponses } from './shared-responses.ts';
 import { ALIVE } from './starting.ts';
@@ -41,7 +43,8 @@ import {
   submitShardsStatus,
 } from './handlers/shards.ts';
 
-export interface HttpSettings extends TopContext, ActivityContext, ExchangeContext, AuthenticationContext {
+export interface HttpSettings
+  extends WorkersContext, ActivityContext, ExchangeContext, AuthenticationContext {
   readonly cluster: ClusterView;
   /** Never rejects. */
   readonly gateways: () => Promise<GatewayList>;
@@ -75,6 +78,7 @@ const METRICS_TYPE = 'text/plain; version=0.0.4; charset=utf-8';
 const TOKEN_HEADER = 'holdfast-lock-token';
 const SESSION_HEADER = 'holdfast-session-id';
 const IDEMPOTENCY_HEADER = 'idempotency-key';
+const STANDBY_HEADER = 'holdfast-standby';
 const RELEASE_PARAMETERS = ['outcome', 'force', 'reason', 'fencingToken'];
 const UNKNOWN_PATH = 'There is no such path. /openapi.json lists all paths.';
 const NAME_WITH_SLASH =
@@ -102,7 +106,9 @@ export class Http {
   private handlers(): Record<RouteId, Handler> {
     const { settings } = this;
     return {
-      acquire: plain((exchange) => this.submitFromBody(exchange, Kind.acquire)),
+      acquire: plain((exchange, request) =>
+        this.submitFromBody(exchange, Kind.acquire, request.getHeader(STANDBY_HEADER)),
+      ),
       renew: plain((exchange) => this.submitFromBody(exchange, Kind.renew)),
       release: plain((exchange) => this.submitFromBody(exchange, Kind.release)),
       acquireLock: (exchange, request) => this.acquire(exchange, request),
@@ -116,6 +122,7 @@ export class Http {
       listLocks: this.shared((exchange) => this.list(exchange, 'locks')),
       getTopLocks: this.shared((exchange) => this.top(exchange, { isHistory: false })),
       getTopLocksHistory: this.shared((exchange) => this.top(exchange, { isHistory: true })),
+      getWaits: this.shared((exchange) => this.waits(exchange)),
       runBatch: (exchange) => this.batch(exchange),
 
       listJobs: this.shared((exchange) => this.list(exchange, 'jobs')),
@@ -237,8 +244,9 @@ export class Http {
       this.sharedResponses.respond(exchange, request.getHeader('cache-control'), () => submit(exchange));
   }
 
-  private submitFromBody(exchange: Exchange, kind: number): void {
+  private submitFromBody(exchange: Exchange, kind: number, standby = ''): void {
     const request = new OneRequest(kind);
+    request.standby = standby;
     request.source = FieldSource.named;
     exchange.readBody(LIMITS.bodyBytesMax, (fields) => submitOne(this.settings, exchange, request, fields));
   }
@@ -246,6 +254,7 @@ export class Http {
   private acquire(exchange: Exchange, headers: RequestHeaders): void {
     const request = new OneRequest(Kind.acquire);
     request.idempotencyKey = headers.getHeader(IDEMPOTENCY_HEADER);
+    request.standby = headers.getHeader(STANDBY_HEADER);
     this.submitLockOp(exchange, request);
   }
 
@@ -298,6 +307,10 @@ export class Http {
 
   private top(exchange: Exchange, { isHistory }: { isHistory: boolean }): void {
     if (this.passesRestrictions(exchange, Kind.list)) submitTop(this.settings, exchange, isHistory);
+  }
+
+  private waits(exchange: Exchange): void {
+    if (this.passesRestrictions(exchange, Kind.list)) submitWaits(this.settings, exchange);
   }
 
   private historyOf(exchange: Exchange): void {
@@ -407,11 +420,11 @@ function unknownPathDetail(path: string): string {
 }
 
 /** A handler for a path without query parameters. */
-function plain(handler: (exchange: Exchange) => void): Handler {
-  return (exchange) => {
+function plain(handler: Handler): Handler {
+  return (exchange, request) => {
     readQuery(exchange.query, [], exchange.problems);
     if (exchange.problems.length > 0) exchange.malformed();
-    else handler(exchange);
+    else handler(exchange, request);
   };
 }
 
@@ -454,7 +467,7 @@ function preflight(exchange: Exchange, endpoint: Endpoint<Handler>): void {
   exchange.empty(204, {
     'Access-Control-Allow-Methods': endpoint.allow,
     'Access-Control-Allow-Headers':
-      'Authorization, Content-Type, Holdfast-Cluster, Holdfast-Lock-Token, Holdfast-Restore, Holdfast-Session-Id, Idempotency-Key, X-Request-Id, Traceparent',
+      'Authorization, Content-Type, Holdfast-Cluster, Holdfast-Lock-Token, Holdfast-Restore, Holdfast-Session-Id, Holdfast-Standby, Idempotency-Key, X-Request-Id, Traceparent',
     'Access-Control-Max-Age': '600',
   });
 }

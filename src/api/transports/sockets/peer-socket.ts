@@ -36,7 +36,7 @@ import {
   writeReport,
 } from '../../../cluster/peers/frame.ts';
 import { Acceptor, type PeerIdentity, type RandomBytes } from '../../../cluster/peers/handshake.ts';
-import { writeActivity } from '../../../protocol/binary/activity.ts';
+import { writeJsonResponse } from '../../../protocol/binary/json-response.ts';
 import {
   RESPONSE_ID_AT,
   RESPONSE_STATUS_AT,
@@ -338,7 +338,7 @@ export class PeerSocket implements Connection {
       const query = op.kind === Kind.list ? readQuery(op) : undefined;
       if (query?.type === 'activity') {
         this.countResponded(1);
-        writeActivity(this.own, op.id, this.context.activity(query.historyMs));
+        writeJsonResponse(this.own, op.id, this.context.activity(query.historyMs));
         continue;
       }
       if (query?.type === 'relay') void this.serveRelayed(op.id, query.call);
@@ -356,7 +356,7 @@ export class PeerSocket implements Connection {
     this.countResponded(1);
     const result = (await this.context.relayed?.(call)) ?? '{}';
     if (this.state === 'closed') return;
-    writeActivity(this.own, id, result);
+    writeJsonResponse(this.own, id, result);
     this.flushLater();
   }
 

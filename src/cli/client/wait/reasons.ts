@@ -1,43 +1,11 @@
 /** Tells from a server's reports why its cluster has not settled. */
+import type { Cluster, ClusterActivity, ShardsStatus } from '../../../protocol/responses.ts';
 
-interface Owner {
-  readonly process: string;
-  readonly state: string;
-  readonly slots: number;
-}
-
-/** See api/health/pending-work.ts. */
-interface Pending {
-  readonly takeovers: number;
-  readonly handovers: number;
-  readonly copies: Readonly<Record<string, number>>;
-  readonly states: Readonly<Record<string, string>>;
-}
-
-/** The parts of `/v1/cluster`, `/v1/activity` and `/v1/shards` that matter. */
+/** The responses of `/v1/cluster`, `/v1/activity` and `/v1/shards`. */
 export interface Reports {
-  readonly cluster: {
-    readonly processes: readonly { readonly id: string; readonly address: string; readonly link?: string }[];
-    readonly shards: readonly {
-      readonly name: string;
-      readonly state: string;
-      readonly owners: readonly Owner[];
-    }[];
-    readonly pending: Pending;
-  };
-  readonly activity: {
-    readonly processes: readonly {
-      readonly process: string;
-      readonly slots: number;
-      readonly standby: string;
-    }[];
-    readonly missing: readonly string[];
-  };
-  readonly moves: {
-    readonly slotsToMove: number;
-    readonly paused: boolean;
-    readonly shards: readonly { readonly slots: number }[];
-  };
+  readonly cluster: Cluster;
+  readonly activity: ClusterActivity;
+  readonly moves: ShardsStatus;
 }
 
 const slotsOf = (all: readonly { readonly slots: number }[]): number =>

@@ -3,8 +3,8 @@
  * claims in memory.
  *
  * A query scans about TOP_CLAIMS_MAX claims at most, and the next query with the same prefix
- * continues from there. Until the first pass is complete, the result covers only the claims
- * scanned so far.
+ * continues from there. Until the first pass is complete, the result covers only the slots
+ * scanned so far, and says so.
  */
 import { Buffer } from 'node:buffer';
 import type { Clock } from '../../../platform/clock.ts';
@@ -21,6 +21,8 @@ const TOP_PREFIXES_MAX = 16;
 export interface ScannedSlots {
   /** How many slots the cluster has. */
   readonly slots: number;
+  /** Undefined if the worker doesn't serve the slot. */
+  servedSlot(number: number): Slot | undefined;
   /** Returns the slot with all its TTLs running, or undefined if the worker doesn't serve it. */
   armedSlot(number: number): Slot | undefined;
   readonly clock: Pick<Clock, 'now'>;
@@ -35,8 +37,16 @@ export interface HeldClaim {
   readonly grantedAt: number;
 }
 
+export interface Ranking {
+  /** Oldest first. */
+  readonly claims: readonly HeldClaim[];
+  /** Whether the slot's claims have been scanned since the worker took it. */
+  covers(slot: Slot): boolean;
+}
+
 /** The oldest of the claims that were added. */
 class Oldest {
+  readonly scanned = new WeakSet<Slot>();
   private claims: HeldClaim[] = [];
   private latest = Infinity;
 
@@ -69,8 +79,11 @@ export class LongestHeld {
   /** By prefix (latin1), least recently used first. */
   private readonly passes = new Map<string, Pass>();
 
-  /** Returns claims on locks whose keys begin with `prefix`, the oldest first. Yields after each slot. */
-  *find(prefix: Uint8Array, { slots, armedSlot, clock }: ScannedSlots): Generator<void, HeldClaim[]> {
+  /** Ranks the claims on locks whose keys begin with `prefix`. Yields after each slot. */
+  *find(
+    prefix: Uint8Array,
+    { slots, armedSlot, clock }: Omit<ScannedSlots, 'servedSlot'>,
+  ): Generator<void, Ranking> {
     const pass = this.passOf(Buffer.from(prefix).toString('latin1'));
     let scanned = 0;
     for (let i = 0; i < slots && scanned < TOP_CLAIMS_MAX; i++) {
@@ -83,7 +96,11 @@ export class LongestHeld {
       }
       if (slot !== undefined && slot.count > 0) yield;
     }
-    return [...pass.known.sorted(), ...pass.found.sorted()].sort((a, b) => a.grantedAt - b.grantedAt);
+    const { known, found } = pass;
+    return {
+      claims: [...known.sorted(), ...found.sorted()].sort((a, b) => a.grantedAt - b.grantedAt),
+      covers: (slot) => known.scanned.has(slot) || found.scanned.has(slot),
+    };
   }
 
   private passOf(prefix: string): Pass {
@@ -111,6 +128,7 @@ function search(slot: Slot, prefix: Uint8Array, found: Oldest, now: number): num
     if (!begins(slot.bytes, at, slot.keyLength(row), prefix)) continue;
     found.add({ slot: slot.number, row, fencingToken: slot.fencingToken(row), grantedAt });
   }
+  found.scanned.add(slot);
   return slot.count;
 }
 

@@ -26,6 +26,7 @@ import { addForced } from '../../../protocol/binary/trailers.ts';
 import type { Activity } from '../activity/activity.ts';
 import { renderFirings } from './job-pages.ts';
 import { describeClaim, describeDelay, describeHolder, describeClaimEntry, writeLock } from './describe.ts';
+import { describeWaiting } from './describe-claims.ts';
 import type { NotificationWriter } from './notification-writer.ts';
 import { ResponseFlag, type Round } from './round.ts';
 import { recipientOf } from './watches.ts';
@@ -87,7 +88,8 @@ export function decide(slot: Slot, op: Op, now: number, notifications: Notificat
   const isWhole = withWaiters || outcome.holders > 1 || outcome.retryAfterMs > 0;
   if (op.kind === Kind.get && outcome.code === 0 && isWhole) {
     const row = findLock(slot, op.bytes, op.keyAt, op.keyLength, op.hash);
-    round.add(op, 0, 0, writeLock(round, response, slot, row, now, withWaiters));
+    const waiting = withWaiters ? describeWaiting(slot, row, op, now) : undefined;
+    round.add(op, 0, 0, writeLock(round, response, slot, row, now, waiting));
     return decidedOf(outcome);
   }
   let flags: number;

@@ -2,21 +2,11 @@
  * Fills the fields of an OpResponse from the rows of a slot: claims, holders and the
  * state of locks. Times stay 0; delivery fills them in when the response is sent.
  */
-import { LIMITS } from '../../../platform/limits.ts';
-import { heldFor } from '../../../lock/claim-ops.ts';
-import { GRANTED_UNIT_MS } from '../../../lock/held-time.ts';
-import {
-  delayLeftMs,
-  findLock,
-  hasWeightedHolder,
-  holdersOf,
-  oldestHolder,
-  queueLength,
-} from '../../../lock/lock-view.ts';
+import { delayLeftMs, findLock, hasWeightedHolder, holdersOf, queueLength } from '../../../lock/lock-view.ts';
 import type { Slot } from '../../../lock/slot.ts';
 import { sessionIdAt, sessionIdLength } from '../../../lock/table/stubs.ts';
 import { prefixLength } from '../../../lock/keys.ts';
-import { MODE_NAMES, type Op, OpFlag } from '../../../platform/op.ts';
+import { type Op, OpFlag } from '../../../platform/op.ts';
 import { addAge } from '../../../protocol/binary/aged-response.ts';
 import {
   addDelay,
@@ -30,8 +20,7 @@ import {
   Section,
 } from '../../../protocol/binary/response.ts';
 import type { GrowingBytes } from '../../../protocol/bytes.ts';
-import { type Held, renderHeld, type Waiter } from '../../../protocol/claim-fields.ts';
-import { decodeText } from '../../../protocol/field-checks.ts';
+import type { Waiting } from '../../../protocol/binary/waits.ts';
 import { ResponseFlag, type HolderTime, type Round } from './round.ts';
 
 const encoder = new TextEncoder();
@@ -160,7 +149,7 @@ export function describeClaimEntry(response: OpResponse, slot: Slot, row: number
 }
 
 /**
- * Writes the state of the lock of `row` as a response, with its waiters if they are wanted.
+ * Writes the state of the lock of `row` as a response, with `waiting` if it is given.
  * Returns its offset; its times are added to `holderTimes`.
  */
 export function writeLock(
@@ -169,7 +158,7 @@ export function writeLock(
   slot: Slot,
   row: number,
   now: number,
-  withWaiters = false,
+  waiting?: Waiting,
 ): number {
   describeLock(response, slot, row);
   const out = round.responses;
@@ -181,7 +170,7 @@ export function writeLock(
     round.holderTimes.push(time);
   }
   const delayMs = delayLeftMs(slot, row, now);
-  if (withWaiters) addWaiting(out, start, delayMs, encoder.encode(describeWaiting(slot, row, now)));
+  if (waiting) addWaiting(out, start, delayMs, encoder.encode(JSON.stringify(waiting).slice(1, -1)));
   else if (delayMs > 0) addDelay(out, start, delayMs);
   addHolderPermits(out, slot, row);
   return endResponse(out, start);
@@ -191,31 +180,6 @@ export function writeLock(
 export function addHolderPermits(out: GrowingBytes, slot: Slot, row: number): void {
   if (!hasWeightedHolder(slot, row)) return;
   for (const holder of holdersOf(slot, row)) addPermits(out, slot.claims.permits(holder));
-}
-
-export function describeHeld(slot: Slot, claim: number, now: number): Held {
-  return { heldMs: Math.floor(heldFor(slot, claim, now)), heldAtLeast: slot.isUntimed(claim) || undefined };
-}
-
-/** Describes how long the oldest claim has been held, and who waits, as members of a JSON object. */
-function describeWaiting(slot: Slot, row: number, now: number): string {
-  const { claims } = slot;
-  const oldest = oldestHolder(slot, row);
-  const waiters = [...(slot.contendedLockOf(row)?.waiters ?? [])].slice(0, LIMITS.waitersShownMax);
-  const described = waiters.map((waiter): Waiter => {
-    const since = slot.extras.attached.get(waiter)?.receivedAt;
-    // The row's time is coarse, but precedes the request of a client that has reconnected.
-    const queuedMs = heldFor(slot, waiter, now) - GRANTED_UNIT_MS;
-    return {
-      owner: decodeText(claims.bytes, claims.ownerAt(waiter), claims.ownerLength(waiter)),
-      mode: MODE_NAMES[claims.mode(waiter)],
-      permits: claims.permits(waiter) === 1 ? undefined : claims.permits(waiter),
-      waitedMs: since === undefined ? undefined : Math.floor(Math.max(0, now - since, queuedMs)),
-      waitedAtLeast: (since !== undefined && slot.isUntimed(waiter)) || undefined,
-    };
-  });
-  const held = oldest === 0 ? '' : `${renderHeld(describeHeld(slot, oldest, now))},`;
-  return `${held}"waiters":${JSON.stringify(described)}`;
 }
 
 /**

@@ -26,7 +26,8 @@ import {
   endListPage,
 } from '../../../protocol/binary/page.ts';
 import { mayHaveSession } from '../../../protocol/binary/session-filter.ts';
-import { addHolderPermits, describeLock, describeClaimEntry, describeHeld } from './describe.ts';
+import { addHolderPermits, describeLock, describeClaimEntry } from './describe.ts';
+import { describeHeld } from './describe-claims.ts';
 import { costMsOf } from './state-cost.ts';
 import type { Round } from './round.ts';
 

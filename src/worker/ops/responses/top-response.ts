@@ -4,20 +4,18 @@
  */
 import { Buffer } from 'node:buffer';
 import { LIMITS } from '../../../platform/limits.ts';
-import { holdersOf, queueLength } from '../../../lock/lock-view.ts';
+import { queueLength } from '../../../lock/lock-view.ts';
 import type { Slot } from '../../../lock/slot.ts';
 import { latin1 } from '../../../lock/latin1.ts';
-import { MODE_NAMES, type Op } from '../../../platform/op.ts';
-import { OpResponse, Section, writeResponse } from '../../../protocol/binary/response.ts';
-import { decodeText } from '../../../protocol/field-checks.ts';
+import type { Op } from '../../../platform/op.ts';
+import { writeJsonResponse } from '../../../protocol/binary/json-response.ts';
 import type { BusiestQuery } from '../../../protocol/binary/queries.ts';
 import type { TopResponse, TopLock, TopQuery, TopState } from '../../../protocol/binary/top.ts';
-import type { Held, Holder } from '../../../protocol/claim-fields.ts';
-import { describeHeld } from './describe.ts';
+import { committedHolders, describeHeld, holderOf } from './describe-claims.ts';
 import type { Round } from './round.ts';
 import type { Activity, Events } from '../activity/activity.ts';
 import { Event } from '../activity/busy-names.ts';
-import type { LongestHeld, ScannedSlots } from '../activity/longest-held.ts';
+import type { HeldClaim, LongestHeld, ScannedSlots } from '../activity/longest-held.ts';
 import { costMsOf } from './state-cost.ts';
 
 export interface BusyWorker extends ScannedSlots {
@@ -34,8 +32,6 @@ interface Ranked {
   readonly sum: number;
 }
 
-const response = new OpResponse();
-
 /** Writes the response to `op`, which carries `query`, into `round`. Yields between slots, and returns its cost. */
 export function* respondWithTop(
   round: Round,
@@ -45,26 +41,28 @@ export function* respondWithTop(
 ): Generator<void, number> {
   const { prefix } = query;
   const minute = Math.floor(worker.activity.minutesAt(worker.clock.now()));
-  const locks = yield* query.by === 'held'
-    ? heldLocks(worker, prefix, query.limit)
+  const ranking = query.by === 'held' ? yield* worker.longestHeld.find(prefix, worker) : undefined;
+  const slots = Array.from({ length: worker.slots }, (_, number) => number).filter((number) => {
+    const slot = worker.servedSlot(number);
+    return slot !== undefined && (ranking?.covers(slot) ?? true);
+  });
+  const locks = yield* ranking
+    ? heldLocks(worker, ranking.claims, query)
     : countedLocks(worker, prefix, query);
-  const found: TopResponse = { minute, locks };
-  response.id = op.id;
-  response.status = 200;
-  response.code = 0;
-  response.sections = Section.detail;
-  response.detailBytes = Buffer.from(JSON.stringify(found));
-  response.detailAt = 0;
-  response.detailLength = response.detailBytes.length;
-  round.add(op, 0, 0, writeResponse(round.responses, response));
-  return costMsOf(locks.length, response.detailLength);
+  const found: TopResponse = { minute, locks, slots };
+  const start = writeJsonResponse(round.responses, op.id, JSON.stringify(found));
+  round.add(op, 0, 0, start);
+  return costMsOf(locks.length, round.responses.length - start);
 }
 
 /** The locks that have been held longest, with their state and event counts. */
-function* heldLocks(worker: BusyWorker, prefix: Uint8Array, limit: number): Generator<void, TopLock[]> {
-  const { activity, longestHeld, armedSlot, clock } = worker;
+function* heldLocks(
+  { activity, armedSlot, clock }: BusyWorker,
+  claims: readonly HeldClaim[],
+  { prefix, limit }: BusiestQuery,
+): Generator<void, TopLock[]> {
   const locks = new Map<string, TopLock>();
-  for (const { slot: number, row, fencingToken } of yield* longestHeld.find(prefix, worker)) {
+  for (const { slot: number, row, fencingToken } of claims) {
     if (locks.size >= limit) break;
     yield;
     const slot = armedSlot(number);
@@ -130,21 +128,10 @@ function stateNow(slot: Slot | undefined, key: string, hash: number, now: number
 
 /** The state of the lock of `row`, 0 = nobody holds it. */
 function stateOf(slot: Slot, row: number, now: number): TopState {
-  const holders: Holder[] = [];
-  let held: Held = { heldMs: 0 };
-  for (const holder of holdersOf(slot, row)) {
-    // A grant stays invisible until it is committed.
-    const promisedUntil = slot.promisedUntil(holder);
-    if (promisedUntil === 0) continue;
-    if (holders.length === LIMITS.topHoldersMax) break;
-    if (holders.length === 0) held = describeHeld(slot, holder, now);
-    holders.push({
-      owner: decodeText(slot.bytes, slot.ownerAt(holder), slot.ownerLength(holder)),
-      fencingToken: slot.fencingToken(holder),
-      mode: MODE_NAMES[slot.mode(holder)],
-      ...(slot.permits(holder) > 1 && { permits: slot.permits(holder) }),
-      expiresInMs: Math.max(0, Math.floor(promisedUntil - now)),
-    });
-  }
-  return { ...held, queueLength: row === 0 ? 0 : queueLength(slot, row), holders };
+  const holders = committedHolders(slot, row, LIMITS.topHoldersMax);
+  return {
+    ...(holders.length === 0 ? { heldMs: 0 } : describeHeld(slot, holders[0], now)),
+    queueLength: row === 0 ? 0 : queueLength(slot, row),
+    holders: holders.map((holder) => holderOf(slot, holder, now)),
+  };
 }

@@ -13,6 +13,7 @@ import { ListingPage } from '../responses/listing.ts';
 import type { Round } from '../responses/round.ts';
 import { SessionsPage } from '../responses/sessions-page.ts';
 import { respondWithTop } from '../responses/top-response.ts';
+import { respondWithWaits } from '../responses/waits-response.ts';
 import type { SlotRegistry } from '../slots/slot-registry.ts';
 import type { Scan, Scanner } from './scans.ts';
 
@@ -41,14 +42,17 @@ export class SlotScanner implements Scanner {
     if (query.type === 'list') return this.list(op, new ListingPage(op, query, length));
     if (query.type === 'jobs') return this.list(op, new JobsPage(op, query, length));
     if (query.type === 'sessions') return this.list(op, new SessionsPage(op, query, length));
-    const armedSlot = (number: number) => slots.restarts.complete(slots.served.owned[number]?.slot);
+    const servedSlot = (number: number) => slots.served.owned[number]?.slot;
+    const armedSlot = (number: number) => slots.restarts.complete(servedSlot(number));
     const worker = {
       activity,
       clock,
       longestHeld: this.longestHeld,
       slots: length,
+      servedSlot,
       armedSlot,
     };
+    if (query.type === 'waits') return respondWithWaits(this.rejectionsOf(op), op, query, worker);
     return respondWithTop(this.rejectionsOf(op), op, query, worker);
   }
 

@@ -1,6 +1,6 @@
 /**
  * Runs the requests that scan a worker's slots, in steps between which other ops pass: pages of listings, and
- * queries for an owner's sessions or the busiest locks.
+ * queries for an owner's sessions, the busiest locks or the waits.
  *
  *   queued ──its turn──► running ──step by step──► responded
  *      └── too many are queued, or it has waited for half its timeout ──► `overloaded`

@@ -1,10 +1,10 @@
 /** Tests how processes record their activity, and how the history of a cluster is combined from it. */
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { type ActivityReport, ClusterHistory } from '../../../../src/api/transports/http/cluster-history.ts';
-import type { ActivityHistory } from '../../../../src/console/state/responses.ts';
+import type { ActivityHistory } from '../../../../src/protocol/responses.ts';
 import { LIMITS } from '../../../../src/platform/limits.ts';
 import { ActivityRecorder } from '../../../../src/platform/metrics/activity-recorder.ts';
-import type { Activity } from '../../../../src/platform/metrics/activity.ts';
+import type { Activity } from '../../../../src/platform/metrics/activity-fields.ts';
 import { until } from '../../../../harness/patience.ts';
 import { call, expectProblem } from '../../rig/calls.ts';
 import { introduce, startRig } from '../../rig/rig.ts';

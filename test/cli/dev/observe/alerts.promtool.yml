@@ -315,6 +315,18 @@ tests:
         exp_samples:
           - { labels: '{alertname="EtcdDatabaseLarge", instance="behind"}', value: 1 }
 
+  - name: a wait of two minutes, and one that ends after 100 s
+    interval: 10s
+    input_series:
+      - { series: 'holdfast_oldest_wait_seconds{job="stuck", instance="p0"}', values: '0+10x30' }
+      - { series: 'holdfast_oldest_wait_seconds{job="stuck", instance="p1"}', values: '0x30' }
+      - { series: 'holdfast_oldest_wait_seconds{job="slow", instance="p0"}', values: '0+10x10 0x20' }
+    promql_expr_test:
+      - expr: group by (alertname, job) (last_over_time(ALERTS{alertstate="firing"}[5m]))
+        eval_time: 3m
+        exp_samples:
+          - { labels: '{alertname="HoldfastLongWait", job="stuck"}', value: 1 }
+
   - name: a container fills up on a machine with free memory
     interval: 1m
     input_series:

@@ -4,7 +4,6 @@
  */
 import { LIMITS } from '../../../../platform/limits.ts';
 import type { Op } from '../../../../platform/op.ts';
-import { readActivity } from '../../../../protocol/binary/activity.ts';
 import { queryOp } from '../../../../protocol/binary/queries.ts';
 import type { ActivityReport, ClusterHistory } from '../cluster-history.ts';
 import type { Exchange } from '../exchange.ts';
@@ -26,10 +25,11 @@ export function submitActivity(context: ActivityContext, exchange: Exchange): vo
   if (scope === 'process') return exchange.json(200, context.activity());
   const own = JSON.parse(context.activity()) as object;
   const asked = otherProcesses(context);
-  const result = (found: readonly object[]): object => ({ processes: [own, ...found] });
-  new Survey(context, exchange, { asked, read: readActivity, result }).ask(
-    queryOp({ type: 'activity', historyMs: 0 }),
-  );
+  const result = (found: readonly object[], missing: readonly string[]): object => ({
+    processes: [own, ...found],
+    missing,
+  });
+  new Survey(context, exchange, { asked, result }).ask(queryOp({ type: 'activity', historyMs: 0 }));
 }
 
 export function submitActivityHistory(
@@ -45,14 +45,12 @@ export function submitActivityHistory(
   const asked = otherProcesses(context);
   const prepare = (op: Op, one: Asked): Op =>
     queryOp({ type: 'activity', historyMs: history.unknownMs(one.process, at.now) }, op);
-  const result = (found: readonly object[]): object => {
+  const result = (found: readonly object[], missing: readonly string[]): object => {
     const living = new Set([process, ...asked.map((one) => one.process)]);
     history.update([own, ...found] as ActivityReport[], at.now, living);
-    return history.report(rangeMs, at);
+    return { ...history.report(rangeMs, at), missing };
   };
-  new Survey(context, exchange, { asked, prepare, read: readActivity, result }).ask(
-    queryOp({ type: 'activity', historyMs: 0 }),
-  );
+  new Survey(context, exchange, { asked, prepare, result }).ask(queryOp({ type: 'activity', historyMs: 0 }));
 }
 
 function readRange(exchange: Exchange): number {

@@ -1,6 +1,7 @@
 /** Merges the workers' statistics on busy locks into the bodies of `/v1/top` and `/v1/top/history`. */
 import { LIMITS } from '../../../../platform/limits.ts';
 import type { TopResponse, TopLock, TopQuery, TopState } from '../../../../protocol/binary/top.ts';
+import type { Top, TopHistory } from '../../../../protocol/responses.ts';
 import type { ListScope } from './list-scope.ts';
 
 export const STEP_MS = 60_000;
@@ -12,7 +13,7 @@ export function busiestOf(
   scope: ListScope,
   responses: readonly TopResponse[],
   sinceMs: number,
-): object {
+): Omit<Top, 'missing'> {
   const locks = visible(scope, responses).map(([name, parts]) => {
     const { heldMs, heldAtLeast, queueLength, holders } =
       parts.find(({ state }) => state !== undefined)?.state ?? FREE;
@@ -39,7 +40,7 @@ export function historyOf(
   scope: ListScope,
   responses: readonly TopResponse[],
   minute: number,
-): object {
+): Omit<TopHistory, 'missing'> {
   const from = minute + 1 - LIMITS.topHistoryMinutes;
   const counted = responses.map((response) => {
     // The clocks of two processes may disagree about the minute.
@@ -59,7 +60,7 @@ export function historyOf(
   });
   const sums = new Map(locks.map((lock) => [lock, sum(lock.counts)]));
   locks.sort((a, b) => sums.get(b)! - sums.get(a)! || (a.name < b.name ? -1 : 1));
-  return { by, stepMs: STEP_MS, from: from * STEP_MS, locks: locks.slice(0, limit) };
+  return { by: by as TopHistory['by'], stepMs: STEP_MS, from: from * STEP_MS, locks: locks.slice(0, limit) };
 }
 
 /** Groups the workers' entries by lock name, leaving out locks that the caller may not see. */

@@ -1,6 +1,7 @@
 /** `GET /v1/caller`: the caller's identity, rights and quotas. */
 import type { Quota } from '../../../../platform/config/access/allowances.ts';
 import type { KeyEntry } from '../../../../platform/config/access/keys.ts';
+import type { Caller, Key } from '../../../../protocol/responses.ts';
 import type { Authenticator } from '../../../identity/auth.ts';
 import type { Exchange } from '../exchange.ts';
 
@@ -21,10 +22,14 @@ export function reportCaller(auth: Authenticator, { identity }: Pick<Exchange, '
     ].filter((quota) => quota !== undefined),
     needsKey: keys !== undefined,
     ...(identity.can('audit') && keys !== undefined && { keys: keys.map(describeKey) }),
-  });
+  } satisfies Caller);
 }
 
-function quotaOf(quotas: readonly Quota[], scope: Quota['scope'], name: string): object | undefined {
+function quotaOf(
+  quotas: readonly Quota[],
+  scope: Quota['scope'],
+  name: string,
+): Caller['quotas'][number] | undefined {
   const ofScope = quotas.filter((quota) => quota.scope === scope);
   const found = ofScope.find((quota) => quota.name === name) ?? ofScope.find((quota) => quota.name === '*');
   if (found === undefined) return undefined;
@@ -32,6 +37,6 @@ function quotaOf(quotas: readonly Quota[], scope: Quota['scope'], name: string):
   return { of: scope === 'principals' ? 'principal' : 'namespace', locks, waiters, sessions, sockets };
 }
 
-function describeKey({ id, principal, prefixes, rights, created, expires }: KeyEntry): object {
+function describeKey({ id, principal, prefixes, rights, created, expires }: KeyEntry): Key {
   return { id, principal, prefixes, rights, created, expires };
 }

@@ -5,7 +5,7 @@
  */
 import type { Routing } from '../../../../cluster/routing/routing.ts';
 import { codeOfWire, type ErrorCode } from '../../../../platform/errors.ts';
-import { isUpkeep, Kind, type Op, OpFlag } from '../../../../platform/op.ts';
+import { isUpkeep, Kind, KindFlag, type Op, OpFlag } from '../../../../platform/op.ts';
 import {
   OpResponse,
   type ResponseBytes,
@@ -23,6 +23,7 @@ import type { Coordinator } from '../../../multi-step/coordination.ts';
 import { type Coordinators, coordinatorOf } from '../../../multi-step/coordinators.ts';
 import { hasBarePlus, rejectBarePlus } from '../bare-plus.ts';
 import type { Exchange } from '../exchange.ts';
+import { respondWithWaiters } from './identities.ts';
 import { mayHoldLock } from '../../../multi-step/orphans.ts';
 import { type ExpensiveReadsSettings, originOf } from '../../../admission/expensive-reads.ts';
 import type { WorkFlow } from '../../../admission/overload/flows.ts';
@@ -49,6 +50,7 @@ export class OneRequest {
   session: { readonly id: string; readonly pointer: string } | undefined;
   lockToken = '';
   idempotencyKey = '';
+  standby = '';
   /** Query parameters of a forced release. */
   force: ReadonlyMap<string, string> | undefined;
   /** What a release reports about its firing. */
@@ -97,7 +99,10 @@ export function submitOne(
   const rejection = gate.rejectionOf(op, arrival);
   if (rejection !== undefined) return exchange.reject(rejection);
   op.setAddress(exchange.recordedAddress);
-  if (op.kind === Kind.get) op.origin = originOf(exchange);
+  if (op.kind === Kind.get) {
+    op.origin = originOf(exchange);
+    op.set(KindFlag.identified, op.has(KindFlag.waiters));
+  }
   const coordinator = coordinatorOf(op, context.coordinators);
   if (coordinator !== undefined) {
     new Coordinated(context, exchange, builder.request(), arrival).submit(op, coordinator);
@@ -137,6 +142,7 @@ function buildOne(
     builder.problem(TOKEN_POINTER, 'missing: the lock token of the claim');
   }
   if (idempotencyKey !== '') builder.idempotencyKeyHeader(idempotencyKey);
+  if (request.standby !== '') builder.standbyHeader(request.standby);
   if (force !== undefined) builder.force(force);
   if (outcome !== undefined) builder.outcome(outcome, 'query/outcome');
   if (page !== undefined) {
@@ -212,6 +218,7 @@ class Single implements Connection {
   private readonly arrival: Arrival;
   /** A wait is timed and shut down by its coordinator. */
   private isWait = false;
+  private isIdentified = false;
   private tracked: Coordinated | undefined;
 
   constructor(context: HttpContext, exchange: Exchange, request: JsonRequest, arrival: Arrival) {
@@ -228,6 +235,7 @@ class Single implements Connection {
   submit(op: Op): void {
     op.id = 0;
     op.connection = this.number;
+    this.isIdentified = op.kind === Kind.get && op.has(KindFlag.identified);
     if (op.waitMs === 0) this.context.routing.submit(op);
     else this.beginWait(op);
   }
@@ -252,8 +260,18 @@ class Single implements Connection {
   }
 
   responses(source: ResponseBytes, from: number): void {
-    finish(this.context, this.arrival, this.exchange, this.request, source, from);
+    if (this.isIdentified) this.finishIdentified(source, from);
+    else finish(this.context, this.arrival, this.exchange, this.request, source, from);
     this.leave();
+  }
+
+  private finishIdentified(source: ResponseBytes, at: number): void {
+    const { context, exchange } = this;
+    readResponse(source, at, response);
+    context.gate.responded(this.arrival, Kind.get, response.status);
+    const members = renderOutcome(source, response, this.request);
+    if (response.code !== 0) return reply(exchange, members);
+    respondWithWaiters(context, exchange, members).catch((error: unknown) => exchange.crashed(error));
   }
 
   reject(_id: number, code: ErrorCode): void {

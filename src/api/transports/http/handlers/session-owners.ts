@@ -1,4 +1,5 @@
-/** Finds the owners of the sessions in a listing. Only a session's home has its owner; its locks are in other slots. */
+/** Finds the owners of the sessions in a listing or report. Only a session's home has its owner; its locks are in other slots. */
+import type { Clock } from '../../../../platform/clock.ts';
 import { CODES, codeOfWire, type ErrorCode } from '../../../../platform/errors.ts';
 import { Kind, Op, SESSION_KEY } from '../../../../platform/op.ts';
 import type { ListedSession } from '../../../../protocol/binary/page.ts';
@@ -34,18 +35,36 @@ export class SessionOwners {
 
   /** Reads each session of these holders once. Returns the code of the first failure, if any. */
   async load(holders: readonly ListedHolder[]): Promise<ErrorCode | undefined> {
-    const distinct = new Map(holders.flatMap(({ session }) => (session ? [[keyOf(session), session]] : [])));
-    const unread = distinct.values();
-    const loops = Array.from({ length: Math.min(distinct.size, OPEN_READS_MAX) }, async () => {
-      for (const session of unread) if (this.failure === undefined) await this.read(session);
-    });
-    await Promise.all(loops);
+    await this.readWhile(
+      holders.map(({ session }) => session),
+      () => this.failure === undefined,
+    );
     return this.failure;
+  }
+
+  /** Reads as many of these sessions as it can within `timeMs`. */
+  async loadFor(
+    sessions: readonly (ListedSession | undefined)[],
+    clock: Clock,
+    timeMs: number,
+  ): Promise<void> {
+    const until = clock.now() + timeMs;
+    await new Promise<void>((resolve, reject) => {
+      const timer = clock.after(timeMs, resolve);
+      this.readWhile(sessions, () => clock.now() < until)
+        .finally(() => timer.cancel())
+        .then(resolve, reject);
+    });
+  }
+
+  /** '' if there is no session, or it has no owner. Undefined if it has not been read. */
+  find(session: ListedSession | undefined): string | undefined {
+    return session === undefined ? '' : this.owners.get(keyOf(session));
   }
 
   /** '' if the holder has no session, or the session no owner. */
   ownerOf({ session }: ListedHolder): string {
-    return (session && this.owners.get(keyOf(session))) ?? '';
+    return this.find(session) ?? '';
   }
 
   /** Returns the member `sessionOwners` of a lock, after a comma, or '' if it would be empty. */
@@ -56,6 +75,18 @@ export class SessionOwners {
       differing.map((holder) => [holder.fencingToken, this.ownerOf(holder)]),
     );
     return `,"sessionOwners":${JSON.stringify(byToken)}`;
+  }
+
+  private async readWhile(
+    sessions: readonly (ListedSession | undefined)[],
+    goesOn: () => boolean,
+  ): Promise<void> {
+    const distinct = new Map(sessions.flatMap((session) => (session ? [[keyOf(session), session]] : [])));
+    const unread = distinct.values();
+    const loops = Array.from({ length: Math.min(distinct.size, OPEN_READS_MAX) }, async () => {
+      for (const session of unread) if (goesOn()) await this.read(session);
+    });
+    await Promise.all(loops);
   }
 
   private read(session: ListedSession): Promise<void> {

@@ -9,6 +9,7 @@ import type { Timer } from '../../../../platform/clock.ts';
 import type { ErrorCode } from '../../../../platform/errors.ts';
 import { LIMITS } from '../../../../platform/limits.ts';
 import type { Op } from '../../../../platform/op.ts';
+import { readJsonResponse } from '../../../../protocol/binary/json-response.ts';
 import { OpResponse, type ResponseBytes, readResponse } from '../../../../protocol/binary/response.ts';
 import type { TermInfo } from '../../../../worker/channel/messages.ts';
 import type { Connection } from '../../../connections/connections.ts';
@@ -27,9 +28,38 @@ export interface SurveyQuery<Found> {
   readonly asked: readonly Asked[];
   /** Adapts the op to one worker, just before it is sent. */
   prepare?(op: Op, asked: Asked): void;
-  read(response: OpResponse): Found;
-  /** Builds the response body, to which `missing` is then added. */
-  result(found: readonly Found[]): object;
+  /** Builds the response body. `silent` has the ids of the processes that did not respond. */
+  result(found: readonly Found[], silent: readonly string[]): object | Promise<object>;
+}
+
+export interface WorkersContext extends HttpContext {
+  readonly workers: number;
+  /** Id of this process. */
+  readonly process: string;
+}
+
+export function allWorkers(context: WorkersContext): Asked[] {
+  const { workers, process } = context;
+  const own = Array.from({ length: workers }, (_, worker): Asked => ({ process, term: undefined, worker }));
+  return [...own, ...workersOfOthers(context, process)];
+}
+
+/**
+ * What a report on all slots lacks: the processes that did not respond, or else `slots` if the responses leave some
+ * out, as during a takeover.
+ */
+export function missingOf(
+  { routing }: HttpContext,
+  found: readonly { readonly slots?: readonly number[] }[],
+  silent: readonly string[],
+): readonly string[] {
+  if (silent.length > 0) return silent;
+  if (routing.lacksOwner()) return ['slots'];
+  if (found.some(({ slots }) => slots === undefined)) return [];
+  const covered = new Set(found.flatMap(({ slots }) => slots!));
+  for (let slot = 0; slot < routing.slots; slot++)
+    if (routing.hasSlot(slot) && !covered.has(slot)) return ['slots'];
+  return [];
 }
 
 /** The workers of other processes that have a term, each once. */
@@ -86,9 +116,10 @@ export class Survey<Found> implements Connection {
   responses(source: ResponseBytes, from: number, end: number): void {
     for (let at = from; at < end;) {
       at = readResponse(source, at, this.response);
-      if (this.response.code !== 0) this.miss(this.response.id);
+      const found = this.response.code === 0 ? readJsonResponse<Found>(this.response) : undefined;
+      if (found === undefined) this.miss(this.response.id);
       else {
-        this.found.push(this.surveyQuery.read(this.response));
+        this.found.push(found);
         this.close(this.response.id);
       }
     }
@@ -122,8 +153,13 @@ export class Survey<Found> implements Connection {
   private finish(): void {
     for (const { process } of this.open.values()) this.missing.add(process);
     this.leave();
-    const result = this.surveyQuery.result(this.found);
-    this.exchange.json(200, JSON.stringify({ ...result, missing: [...this.missing] }));
+    this.respond().catch((error: unknown) => this.exchange.crashed(error));
+  }
+
+  private async respond(): Promise<void> {
+    if (!this.exchange.waiting) return;
+    const result = await this.surveyQuery.result(this.found, [...this.missing]);
+    this.exchange.json(200, JSON.stringify(result));
   }
 
   private fail(code: ErrorCode): void {

@@ -6,7 +6,6 @@
 import { LIMITS } from '../../../../platform/limits.ts';
 import { queryOp } from '../../../../protocol/binary/queries.ts';
 import {
-  readTopResponse,
   TOP_ORDERS,
   type TopResponse,
   type TopOrder,
@@ -16,33 +15,26 @@ import { busiestOf, historyOf, STEP_MS } from './busiest.ts';
 import type { Exchange } from '../exchange.ts';
 import { ListScope } from './list-scope.ts';
 import { readPrefix } from './listing.ts';
-import type { HttpContext } from './ops.ts';
 import { readQuery } from '../request-target.ts';
-import { type Asked, workersOfOthers, Survey } from './survey.ts';
+import { allWorkers, missingOf, Survey, type WorkersContext } from './survey.ts';
 
-export interface TopContext extends HttpContext {
-  readonly workers: number;
-  /** Id of this process. */
-  readonly process: string;
-}
-
-export function submitTop(context: TopContext, exchange: Exchange, isHistory: boolean): void {
+export function submitTop(context: WorkersContext, exchange: Exchange, isHistory: boolean): void {
   const given = readQuery(exchange.query, ['by', 'limit', 'prefix'], exchange.problems);
   const query = parseQuery(exchange, given, isHistory);
   const prefix = readPrefix(exchange, given);
   if (query === undefined || exchange.problems.length > 0) return exchange.malformed();
   const scope = ListScope.of(exchange.identity, prefix);
   if (scope === undefined) return exchange.forbidden(exchange.identity.rejectTo('read'));
-  const { workers, process, clock } = context;
+  const { clock } = context;
   const askedAt = clock.now();
-  const own = Array.from({ length: workers }, (_, worker): Asked => ({ process, term: undefined, worker }));
-  const survey = new Survey(context, exchange, {
-    asked: [...own, ...workersOfOthers(context, process)],
-    read: readTopResponse,
-    result: (found: readonly TopResponse[]) =>
-      isHistory
+  const survey = new Survey<TopResponse>(context, exchange, {
+    asked: allWorkers(context),
+    result: (found, silent) => ({
+      ...(isHistory
         ? historyOf(query, scope, found, Math.floor(clock.wallMs() / STEP_MS))
-        : busiestOf(query, scope, found, clock.now() - askedAt),
+        : busiestOf(query, scope, found, clock.now() - askedAt)),
+      missing: missingOf(context, found, silent),
+    }),
   });
   // With several prefixes the filtering happens here, so the workers must return all their locks.
   const limit = scope.isOnePrefix ? query.limit : LIMITS.topNamesMax;

@@ -1,0 +1,61 @@
+/** `holdfast blocked`: who waits for whom, and possible deadlocks. */
+import { queryOf } from '../../client/transport/reading.ts';
+import type { Cycle, WaitedLock, Waits } from '../../protocol/responses.ts';
+import type { Layout } from './fitting.ts';
+import { isTerminal, printHint, type Row, writeJson, writeTable } from './output.ts';
+import { withinRateLimit } from './rate-limit.ts';
+import { clusterReader } from './read-lock.ts';
+import { noticeLine, type ServiceFlags } from './service.ts';
+import { printable, showDuration, showHeld, showMissing, showOwner, showWaited } from './text.ts';
+
+export interface BlockedFlags extends ServiceFlags {
+  readonly limit?: number;
+  readonly standbys?: boolean;
+}
+
+const HEADER: Row = ['WAITER', 'WAITS', 'FOR', 'HELD BY', 'SINCE'];
+const PRINCIPALS: Row = ['WAITER PRINCIPAL', 'HOLDER PRINCIPAL'];
+const LAYOUT: Layout = { text: ['WAITER', 'FOR', 'HELD BY', ...PRINCIPALS], optional: PRINCIPALS };
+const NO_OWNER = '(no owner)';
+
+export async function blocked(prefix: string | undefined, flags: BlockedFlags): Promise<void> {
+  const query = queryOf({ prefix, limit: flags.limit, standbys: flags.standbys ? 'true' : undefined });
+  const read = clusterReader(flags);
+  const waits = await withinRateLimit(() => read<Waits>(`/v1/waits?${query}`));
+  if (flags.json) return writeJson(waits);
+  const rows = waits.locks.flatMap(rowsOf);
+  const hasPrincipals = rows.some((row) => row.slice(HEADER.length).some((cell) => cell !== ''));
+  const header = hasPrincipals ? [...HEADER, ...PRINCIPALS] : HEADER;
+  if (rows.length > 0)
+    writeTable({ header, rows: rows.map((row) => row.slice(0, header.length)), layout: LAYOUT });
+  else if (waits.missing.length === 0) printHint('Nobody is blocked.');
+  if (waits.cycles.length > 0 && isTerminal()) process.stdout.write('\n');
+  for (const cycle of waits.cycles) process.stdout.write(`Possible deadlock: ${printable(pathOf(cycle))}\n`);
+  if (waits.truncated)
+    process.stderr.write(noticeLine('more locks have waiters: give a prefix, or raise --limit'));
+  if (waits.missing.length > 0) process.stderr.write(noticeLine(showMissing(waits.missing)));
+}
+
+/** One row per waiter, with the oldest holder. */
+function rowsOf(lock: WaitedLock): Row[] {
+  const holder = lock.holders.at(0);
+  return lock.waiters.map((waiter) => [
+    (showOwner(waiter) || NO_OWNER) + (waiter.standby ? ' (standby)' : ''),
+    showWaited(waiter),
+    lock.name,
+    heldBy(lock),
+    showHeld(holder ?? {}),
+    waiter.principal ?? '',
+    holder?.principal ?? '',
+  ]);
+}
+
+function heldBy({ holders, holderCount, delayEndsInMs }: WaitedLock): string {
+  if (holders.length > 0)
+    return (showOwner(holders[0]) || NO_OWNER) + (holderCount > 1 ? ` and ${holderCount - 1} more` : '');
+  return delayEndsInMs === undefined ? '(nobody)' : `(lock delay for ${showDuration(delayEndsInMs)} more)`;
+}
+
+function pathOf({ owners, locks }: Cycle): string {
+  return [...owners.flatMap((owner, i) => [owner, locks[i]]), owners[0]].join(' → ');
+}

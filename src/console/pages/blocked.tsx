@@ -1,0 +1,98 @@
+/** Who waits for whom, and possible deadlocks. */
+import { Fragment } from 'preact';
+import { useState } from 'preact/hooks';
+import type { Cycle, WaitedLock, Waits } from '../../protocol/responses.ts';
+import { counted, lasted, waited } from '../format.ts';
+import { Empty, Incomplete, Loaded, LockLink, Name, Owner, Principal, Table } from '../parts.tsx';
+import { elapsedMs, useLive, useNow } from '../state/live.ts';
+import { requestShared } from '../state/service.ts';
+
+const EVERY_MS = 3_000;
+const ROWS_MAX = 10;
+
+export function Blocked() {
+  const [withStandbys, setWithStandbys] = useState(false);
+  const path = `waits?limit=${ROWS_MAX}&standbys=${withStandbys}`;
+  const live = useLive(path, (age) => requestShared<Waits>(path, age), EVERY_MS);
+  const ageMs = elapsedMs(live, useNow());
+  return (
+    <section aria-label="Who blocks whom">
+      <Loaded live={live} what="the waits">
+        {(waits) => (
+          <>
+            {waits.cycles.map((cycle) => (
+              <Deadlock key={JSON.stringify(cycle)} cycle={cycle} />
+            ))}
+            {waits.locks.length > 0 && <WaitTable waits={waits} ageMs={ageMs} />}
+            {waits.locks.length + waits.missing.length === 0 && <Empty>Nobody is blocked.</Empty>}
+            <Incomplete missing={waits.missing} what="The list of waits" />
+          </>
+        )}
+      </Loaded>
+      <label class="check quiet">
+        <input
+          type="checkbox"
+          checked={withStandbys}
+          onChange={(event) => setWithStandbys(event.currentTarget.checked)}
+        />{' '}
+        Show the standbys of elections and jobs
+      </label>
+    </section>
+  );
+}
+
+function Deadlock({ cycle: { owners, locks } }: { readonly cycle: Cycle }) {
+  return (
+    <p class="state warn">
+      <span>
+        Possible deadlock:{' '}
+        {owners.map((owner, i) => (
+          <Fragment key={owner}>
+            <Name text={owner} /> → <LockLink name={locks[i]} /> →{' '}
+          </Fragment>
+        ))}
+        <Name text={owners[0]} />
+      </span>
+    </p>
+  );
+}
+
+function WaitTable({ waits, ageMs }: { readonly waits: Waits; readonly ageMs: number }) {
+  return (
+    <>
+      <Table caption="Longest waits" columns={['Waiter', '#Waits', 'For', 'Held by', '#Since']}>
+        {waits.locks.map((lock) => (
+          <WaitRow key={lock.name} lock={lock} ageMs={ageMs} />
+        ))}
+      </Table>
+      {waits.truncated && <p class="quiet">More locks have waiters. Choose “With waiters” to list them.</p>}
+    </>
+  );
+}
+
+/** One row for each lock, so that a long queue doesn't hide the other locks. */
+function WaitRow({ lock, ageMs }: { readonly lock: WaitedLock; readonly ageMs: number }) {
+  const [first] = lock.waiters;
+  const holder = lock.holders.at(0);
+  return (
+    <tr>
+      <th scope="row">
+        <Owner {...first} />
+        <Principal name={first.principal} />
+        {first.standby && <span class="quiet"> standby</span>}
+        {lock.queueLength > 1 && <span class="quiet"> and {counted(lock.queueLength - 1, 'other')}</span>}
+      </th>
+      <td class="number">{waited(first, ageMs)}</td>
+      <td>
+        <LockLink name={lock.name} />
+      </td>
+      <td>
+        {holder ? <Owner {...holder} /> : <span class="quiet">nobody</span>}
+        <Principal name={holder?.principal} />
+        {lock.holderCount > 1 && <span class="quiet"> and {counted(lock.holderCount - 1, 'other')}</span>}
+        {lock.delayEndsInMs !== undefined && <span class="quiet"> (lock delay)</span>}
+      </td>
+      <td class="number">{holder && lasted(holder.heldMs + ageMs, holder.heldAtLeast)}</td>
+    </tr>
+  );
+}

@@ -1,0 +1,37 @@
+/**
+ * What a worker tells a front about holders and waiters, as JSON: its response to the query for waits (queries.ts),
+ * and the end of a lock's state. The front looks up the sessions, and removes what its caller may not see.
+ */
+import type { Held, Waiter } from '../claim-fields.ts';
+import type { WaitedLock } from '../responses.ts';
+
+/** Both have one character per byte, and are absent if they are empty. */
+export interface Identified {
+  readonly principal?: string | undefined;
+  /** The secret id, only for a claim without an owner of its own. */
+  readonly session?: string | undefined;
+}
+
+/** The members that a get with `KindFlag.waiters` adds to a lock's state. */
+export interface Waiting extends Partial<Held> {
+  readonly waiters: readonly (Waiter & Identified)[];
+  /** Only with `KindFlag.identified`: more about each holder. */
+  readonly claims?: readonly (Held & Identified)[] | undefined;
+}
+
+export interface WorkersLock extends Omit<WaitedLock, 'name' | 'holders' | 'waiters'> {
+  /** Namespace and name, one character for each byte. */
+  readonly key: string;
+  readonly holders: readonly (WaitedLock['holders'][number] & Identified)[];
+  readonly waiters: readonly (Waiter & Identified)[];
+}
+
+export interface WaitsResponse {
+  /** The slots that were searched. */
+  readonly slots: readonly number[];
+  readonly locks: readonly WorkersLock[];
+  /** Locks were left out, to bound the response. */
+  readonly isTruncated: boolean;
+  /** Waiters were left out because their clients are reconnecting, so that they may be standbys. */
+  readonly lacksWaiters: boolean;
+}

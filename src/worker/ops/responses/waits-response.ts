@@ -1,0 +1,149 @@
+/**
+ * Responds to a query for the locks that have waiters (protocol/binary/waits.ts) from the worker's memory, without a
+ * round trip. It visits only the rows of contended locks.
+ */
+import { Buffer } from 'node:buffer';
+import { latin1 } from '../../../lock/latin1.ts';
+import { countHolders, delayLeftMs } from '../../../lock/lock-view.ts';
+import type { Slot } from '../../../lock/slot.ts';
+import type { ContendedLock } from '../../../lock/table/contended-lock.ts';
+import { waitedMs } from '../../../lock/wait-times.ts';
+import { LIMITS } from '../../../platform/limits.ts';
+import type { Op } from '../../../platform/op.ts';
+import { writeJsonResponse } from '../../../protocol/binary/json-response.ts';
+import type { WaitsQuery } from '../../../protocol/binary/queries.ts';
+import type { WaitsResponse, WorkersLock } from '../../../protocol/binary/waits.ts';
+import type { ScannedSlots } from '../activity/longest-held.ts';
+import { committedHolders, describeHeld, describeWaiter, holderOf, identify } from './describe-claims.ts';
+import type { Round } from './round.ts';
+import { costMsOf } from './state-cost.ts';
+
+/** Holders and waiters in one response: about 2 MiB. */
+const CLAIMS_MAX = 10_000;
+
+/** A lock as the search found it. It may have changed by the time that it is described. */
+interface Found {
+  readonly slot: number;
+  readonly hash: number;
+  readonly key: string;
+  readonly longestMs: number;
+  /** It has the wanted prefix. Other locks serve only to find cycles. */
+  readonly isWanted: boolean;
+}
+
+/** Writes the response to `op`, which carries `query`, into `round`. Yields between steps, and returns its cost. */
+export function* respondWithWaits(
+  round: Round,
+  op: Op,
+  query: WaitsQuery,
+  worker: ScannedSlots,
+): Generator<void, number> {
+  const search = new Search(query);
+  const slots: number[] = [];
+  for (let number = 0; number < worker.slots; number++) {
+    const slot = worker.servedSlot(number);
+    if (slot === undefined) continue;
+    slots.push(number);
+    if (slot.claims.waiting === 0) continue;
+    search.add(slot, worker.clock.now());
+    yield;
+  }
+  const locks: WorkersLock[] = [];
+  let claims = 0;
+  let isTruncated = false;
+  for (const found of search.ranked()) {
+    if (locks.length > LIMITS.listLimitMax || claims >= CLAIMS_MAX) {
+      isTruncated = true;
+      break;
+    }
+    const slot = worker.armedSlot(found.slot);
+    if (slot === undefined && slots.includes(found.slot)) slots.splice(slots.indexOf(found.slot), 1);
+    const lock = slot && describeLock(slot, found, query, worker.clock.now());
+    if (lock === undefined) continue;
+    locks.push(lock);
+    claims += lock.holders.length + lock.waiters.length;
+    yield;
+  }
+  const response: WaitsResponse = { slots, locks, isTruncated, lacksWaiters: search.lacksWaiters };
+  const start = writeJsonResponse(round.responses, op.id, JSON.stringify(response));
+  round.add(op, 0, 0, start);
+  return costMsOf(claims, round.responses.length - start);
+}
+
+class Search {
+  lacksWaiters = false;
+  private readonly readable: string;
+  private readonly wanted: string;
+  private readonly withStandbys: boolean;
+  private found: Found[] = [];
+
+  constructor({ readable, prefix, withStandbys }: WaitsQuery) {
+    this.readable = Buffer.from(readable).toString('latin1');
+    this.wanted = Buffer.from(prefix).toString('latin1');
+    this.withStandbys = withStandbys;
+  }
+
+  add(slot: Slot, now: number): void {
+    for (const [row, lock] of slot.extras.contendedLocks) {
+      if (row !== lock.first || lock.waiters.size === 0) continue;
+      const key = latin1(slot.bytes, slot.keyAt(row), slot.keyLength(row));
+      // A prefix without a namespace also matches keys of other namespaces, which have a 0 byte after it.
+      if (!key.startsWith(this.readable) || key.includes('\0', this.readable.length)) continue;
+      const isWanted = key.startsWith(this.wanted);
+      const longestMs = this.longestWaitMs(slot, lock, isWanted, now);
+      if (longestMs >= (isWanted ? 0 : LIMITS.cycleWaitMsMin))
+        this.found.push({ slot: slot.number, hash: slot.hash(row), key, longestMs, isWanted });
+    }
+    if (this.found.length > 4 * LIMITS.listLimitMax)
+      this.found = this.ranked().slice(0, 2 * LIMITS.listLimitMax);
+  }
+
+  /** The wanted locks first, and among equals the longest wait. */
+  ranked(): Found[] {
+    return this.found.sort((a, b) => Number(b.isWanted) - Number(a.isWanted) || b.longestMs - a.longestMs);
+  }
+
+  /** -1 if no waiter is shown. */
+  private longestWaitMs(slot: Slot, lock: ContendedLock, isWanted: boolean, now: number): number {
+    let longestMs = -1;
+    for (const row of lock.waiters) {
+      const client = slot.extras.attached.get(row);
+      if (isShown(slot, row, this.withStandbys))
+        longestMs = Math.max(longestMs, client === undefined ? 0 : waitedMs(slot, row, client, now));
+      else if (client === undefined && isWanted) this.lacksWaiters = true;
+    }
+    return longestMs;
+  }
+}
+
+function isShown(slot: Slot, waiter: number, withStandbys: boolean): boolean {
+  return withStandbys || slot.extras.attached.get(waiter)?.isStandby === false;
+}
+
+/** Undefined if its waiters have left. */
+function describeLock(
+  slot: Slot,
+  { key, hash }: Found,
+  query: WaitsQuery,
+  now: number,
+): WorkersLock | undefined {
+  const row = slot.find(Buffer.from(key, 'latin1'), 0, key.length, hash);
+  const queue = [...(slot.contendedLockOf(row)?.waiters ?? [])];
+  const shown = queue.filter((waiter) => isShown(slot, waiter, query.withStandbys));
+  if (shown.length === 0) return undefined;
+  return {
+    key,
+    limit: slot.limit(shown[0]) || undefined,
+    holders: committedHolders(slot, row, LIMITS.waitersShownMax).map((holder) => ({
+      ...holderOf(slot, holder, now),
+      ...describeHeld(slot, holder, now),
+      ...identify(slot, holder),
+    })),
+    holderCount: countHolders(slot, row),
+    waiters: shown
+      .slice(0, LIMITS.waitersShownMax)
+      .map((waiter) => ({ ...describeWaiter(slot, waiter, now), ...identify(slot, waiter) })),
+    queueLength: queue.length,
+    delayEndsInMs: delayLeftMs(slot, row, now) || undefined,
+  };
+}
