@@ -159,7 +159,7 @@ for (const call of ['elect', 'watch'] as const) {
     relay.ownResponse = 'HTTP/1.1 418 Teapot\r\nContent-Length: 0\r\n\r\n';
     const warnings = () =>
       driver.stderr.match(new RegExp(`:${new URL(relay.url).port}\\S* responded with status 418`, 'g'));
-    await until(warnings, EVENTUALLY);
+    await until(() => warnings() !== null, EVENTUALLY);
     relay.ownResponse = undefined;
     await result;
     expect(warnings()).toHaveLength(1);
