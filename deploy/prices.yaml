@@ -10,7 +10,7 @@ machines:
   - { name: m7g.4xlarge, processors: 16, memoryGib: 64, hourly: 0.6528 }
 # Monthly price of one GiB of disk (gp3).
 diskGibMonthly: 0.08
-# Disk size of each machine.
+# Size of each machine's disk, and of etcd's on a machine that it shares with Holdfast.
 diskGib: 20
 # Retention of audit events in Kafka.
 kafkaHours: 24

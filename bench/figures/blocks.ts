@@ -101,10 +101,12 @@ function costs(model = readResult('model')): string[] {
 }
 
 function bill(prices = readPrices(join(ROOT, 'deploy/prices.yaml'))): string[] {
-  const { monthly, plan } = billFor({ opsPerSecond: 66_667, locks: 100_000, regions: 1 }, prices, true);
+  const load = { opsPerSecond: 66_667, opsPerFrame: 1, locks: 10_000_000, regions: 3 };
+  const { monthly, machines } = billFor(load, prices, { hasCache: true, hasAudit: true });
   return [
-    `66,667 ops/s cost **${whole(monthly)} ${prices.currency} per month** in one region, with ${plan.processes} owners, ` +
-      'etcd, Redis and Kafka, but without traffic and PostgreSQL.',
+    `The full set-up in three regions costs **${whole(monthly)} ${prices.currency} per month** at 66,667 ops/s, ` +
+      `on ${machines} machines, without traffic, sinks and PostgreSQL: ` +
+      '`holdfast capacity --ops 66667 --locks 10M --regions 3 --cache --audit`.',
   ];
 }
 

@@ -20,6 +20,7 @@ const UP_DATA = './data/up';
 const PROCESSES_MAX = 9;
 /** Far beyond the loads at which the capacity model was validated. */
 const OPS_MAX = 1e9;
+const OPS_PER_FRAME_MAX = 1_000;
 const LOCKS_MAX = 1e11;
 const REGIONS_MAX = 50;
 /** The flags that `audit sink` has and `serve` lacks. */
@@ -67,9 +68,10 @@ function addCapacity(program: Command): void {
     .description('estimate the machines that a load needs, and their monthly cost')
     .requiredOption(
       '--ops <n>',
-      'acquires and releases per second, such as 66667 or 10M',
+      'acquires, renewals, releases and reads per second, such as 40k or 10M',
       quantity(1, OPS_MAX),
     )
+    .option('--ops-per-frame <n>', 'ops that a client sends together', integer(1, OPS_PER_FRAME_MAX), 1)
     .option(
       '--locks <n>',
       'number of locks held at the same time, such as 10M',
@@ -77,6 +79,8 @@ function addCapacity(program: Command): void {
       100_000,
     )
     .option('--regions <n>', 'number of regions, each with its own deployment', integer(1, REGIONS_MAX), 1)
+    .option('--cache', 'add a Redis for cached reads')
+    .option('--audit', 'add the audit trail, with its Kafka brokers')
     .addOption(choice('--standby <mode>', 'whether owners keep standby copies', ['on', 'off']).default('on'))
     .option('--prices <file>', 'price list in YAML or JSON (default: deploy/prices.yaml in the package)')
     .option('--json', 'print JSON')

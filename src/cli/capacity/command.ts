@@ -2,17 +2,22 @@
 import { fileURLToPath } from 'node:url';
 import { LIMITS } from '../../platform/limits.ts';
 import { auditNeeds, publishedPerSecond } from './audit.ts';
-import { billFor, counted, NoMachine, PUBLISHED, type Bill } from './bill.ts';
+import { billFor, type Bill } from './bill.ts';
+import { NoMachine } from './machines.ts';
 import { AUDIT_RATES, LOG_EVENTS_PER_SECOND, MEASURED_AT } from './measured.ts';
+import { DEFAULT_LIMITS } from './plan.ts';
 import { readPrices, type Prices } from './prices.ts';
 import { aligned, printable } from '../client/text.ts';
 import { CommandError, Exit } from '../exit.ts';
 
 export interface CapacityOptions {
   readonly ops: number;
+  readonly opsPerFrame: number;
   readonly locks: number;
   readonly regions: number;
   readonly standby: 'on' | 'off';
+  readonly cache?: boolean;
+  readonly audit?: boolean;
   readonly prices?: string;
   readonly json?: boolean;
 }
@@ -21,32 +26,36 @@ export interface CapacityOptions {
 const NUMBERS = [1, 3, 4];
 const PRICES = fileURLToPath(new URL('../../../deploy/prices.yaml', import.meta.url));
 
-export function runCapacity({
-  ops,
-  locks,
-  regions,
-  standby,
-  prices: path = PRICES,
-  json,
-}: CapacityOptions): void {
-  const prices = readPrices(path);
+export function runCapacity(options: CapacityOptions): void {
+  const { ops, opsPerFrame, locks, regions, standby, cache = false, audit = false } = options;
+  const prices = readPrices(options.prices ?? PRICES);
+  const features = { hasStandby: standby === 'on', hasCache: cache, hasAudit: audit };
   let bill: Bill;
   try {
-    bill = billFor({ opsPerSecond: ops, locks, regions }, prices, standby === 'on');
+    bill = billFor({ opsPerSecond: ops, opsPerFrame, locks, regions }, prices, features);
   } catch (error) {
     if (error instanceof NoMachine) throw new CommandError(Exit.usage, error.message);
     throw error;
   }
-  const { plan: _, ...rest } = bill;
-  const { currency, date } = prices;
   process.stdout.write(
-    json
-      ? `${JSON.stringify({ ...rest, standby, ...clusterOf(bill), ...auditOf(bill), currency, pricesFrom: date, published: { ...PUBLISHED, currency: 'USD' } })}\n`
-      : textOf(bill, prices, standby),
+    options.json ? `${JSON.stringify(jsonOf(bill, prices, options))}\n` : textOf(bill, prices, options),
   );
 }
 
-function clusterOf({ plan }: Bill) {
+function jsonOf(bill: Bill, prices: Prices, options: CapacityOptions): object {
+  const { plan, ...rest } = bill;
+  const { standby, cache = false, audit = false } = options;
+  return {
+    ...{ ...rest, standby, cache, audit },
+    ...clusterOf(bill, options),
+    latency: { p50Ms: plan.prediction.p50Ms, p95Ms: plan.prediction.p95Ms },
+    ...(audit && auditOf(bill)),
+    assumptions: assumptionsOf(prices, options),
+    ...{ currency: prices.currency, pricesFrom: prices.date },
+  };
+}
+
+function clusterOf({ plan }: Bill, { audit }: CapacityOptions) {
   const { clusters, shards, processes: owners, lanes: workers, gateways, limit } = plan;
   return {
     clustersPerRegion: clusters,
@@ -56,18 +65,47 @@ function clusterOf({ plan }: Bill) {
       `the CPU time and latency of ${owners} owners on ${counted(shards, 'shard')}, from at most two of each that shared one 2-core machine on ${MEASURED_AT}`,
       'the cost of links, as one frame to each owner for each frame of a client',
       'three etcd members, from one',
-      "the audit threads' rate, from their CPU time per event",
+      ...(audit ? ["the audit threads' rate, from their CPU time per event"] : []),
     ],
   };
 }
 
-function clusterText(bill: Bill): string[] {
-  const { clustersPerRegion: clusters, firstLimit, extrapolated } = clusterOf(bill);
+function assumptionsOf({ date }: Prices, options: CapacityOptions): string[] {
+  const { opsPerFrame, regions, standby, cache, audit } = options;
+  const { threadUtilization, distanceMs } = DEFAULT_LIMITS;
+  return [
+    `Clients send ${counted(opsPerFrame, 'op')} per frame (--ops-per-frame), over WebSocket. Single HTTP requests cost more.`,
+    'The ops are spread over many locks. No machine shortens the wait for a lock that is held.',
+    `Threads and machines are at most ${100 * threadUtilization} % busy, so the others can serve the load while one machine is down.`,
+    `etcd has a fast disk, and is ${distanceMs} ms away.`,
+    `TLS, API keys and quotas are on. Standby copies are ${standby} (--standby).`,
+    cache
+      ? 'Redis serves cached reads. They still count as ops, because the owners serve them while it is down.'
+      : 'There is no read cache (--cache).',
+    audit ? 'The audit trail is published, with one event per op.' : 'There is no audit trail (--audit).',
+    regions === 1
+      ? 'There is one region (--regions).'
+      : 'Each region serves an equal share of the load. Global locks and the load of a lost region come on top.',
+    `Prices are as of ${date}, without traffic, load balancers and backups.`,
+  ];
+}
+
+function clusterText(bill: Bill, options: CapacityOptions): string[] {
+  const { clustersPerRegion: clusters, cluster, firstLimit, extrapolated } = clusterOf(bill, options);
+  const { p50Ms, p95Ms } = bill.plan.prediction;
+  const parts = [
+    `${cluster.owners} owners with ${counted(cluster.workers, 'worker')} each`,
+    ...(cluster.gateways > 0 ? [`${cluster.gateways} gateways`] : []),
+    `${counted(cluster.shards, 'shard')} of ${DEFAULT_LIMITS.membersPerShard} etcd members`,
+  ];
+  const perRegion = bill.load.regions > 1 ? ' per region' : '';
   const limit = `First limit: ${firstLimit.what}, at about ${whole(firstLimit.atOpsPerSecond)} ops/s`;
   return [
+    `${counted(clusters, 'cluster')}${perRegion}: ${parts.join(', ')}.`,
+    `Expected latency of a free lock: P50 ${p50Ms.toFixed(1)} ms, P95 ${p95Ms.toFixed(1)} ms. Check your objective with holdfast slo.`,
     clusters === 1
-      ? `${limit} per region. One cluster per region is enough.`
-      : `${limit} in the largest supported cluster (${LIMITS.ownersMax} owners, ${LIMITS.shardsMax} shards). So each region needs ${clusters} independent clusters, and the application must choose one by the lock's name.`,
+      ? `${limit}${perRegion}.`
+      : `${limit} in the largest supported cluster (${LIMITS.ownersMax} owners, ${LIMITS.shardsMax} shards). So the clusters are independent, and the application must choose one by the lock's name.`,
     `Extrapolated: ${extrapolated.join('; ')} (docs/operating/capacity.md).`,
   ];
 }
@@ -87,13 +125,14 @@ function auditOf({ load, plan }: Bill) {
 function auditText(bill: Bill): string[] {
   const { auditedOpsPerCluster: most, auditPerRegion: needs } = auditOf(bill);
   return [
-    `Audit trail: a cluster of ${bill.plan.processes} owners publishes up to about ${whole(Number(most.kafka.toPrecision(2)))} events/s with --kafka, which this estimate assumes, and a sink stores ${whole(AUDIT_RATES.sinkEventsPerSecond)} in PostgreSQL. With --audit the limit is ${whole(most.log)}, however many processes there are.`,
+    `Audit trail: a cluster of ${bill.plan.processes} owners publishes up to about ${whole(Number(most.kafka.toPrecision(2)))} events/s to Kafka, and a sink stores ${whole(AUDIT_RATES.sinkEventsPerSecond)} in PostgreSQL. A local audit log needs neither, but takes only ${whole(most.log)}, however many processes there are.`,
     `For the trail, each region needs at least ${needs.processes} of its processes, ${counted(needs.partitions, 'partition')}, ${counted(needs.sinks, 'sink')} and ${counted(needs.postgresCores, 'core')} of PostgreSQL. Sinks and PostgreSQL are not in the total.`,
   ];
 }
 
-function textOf(bill: Bill, { currency, date }: Prices, standby: CapacityOptions['standby']): string {
-  const { load, plan, lines, monthly } = bill;
+function textOf(bill: Bill, prices: Prices, options: CapacityOptions): string {
+  const { load, lines, machines, monthly } = bill;
+  const { currency } = prices;
   const rows = [
     ['', 'COUNT', 'UNIT', `${currency} EACH`, `${currency} PER MONTH`, 'BASIS'],
     ...lines.map(({ what, count, unit, eachMonthly, monthly: all, why }) => [
@@ -101,24 +140,25 @@ function textOf(bill: Bill, { currency, date }: Prices, standby: CapacityOptions
     ]),
     ['total', '', '', '', whole(monthly), ''],
   ];
-  const { regions, opsPerSecond, locks } = load;
-  const { p50Ms, p95Ms } = plan.prediction;
   return [
-    `${whole(opsPerSecond)} acquires and releases per second, ${whole(locks)} locks held, ${counted(regions, 'region')}${regions > 1 ? ' with an equal share each' : ''}`,
+    `${whole(load.opsPerSecond)} ops/s and ${counted(load.locks, 'held lock')} in ${counted(load.regions, 'region')} need ${counted(machines, 'machine')}.`,
     '',
     ...aligned(
       rows.map((row) => row.map(printable)),
       NUMBERS,
     ),
     '',
-    `Reference estimate: ${whole(PUBLISHED.monthly)} USD per month for 66,667 ops/s, ${whole(PUBLISHED.optimisedMonthly)} optimised, ${whole(PUBLISHED.tenMillionMonthly)} for 10,000,000.`,
-    `Expected latency: P50 ${p50Ms.toFixed(1)} ms, P95 ${p95Ms.toFixed(1)} ms.`,
-    ...clusterText(bill),
-    `The estimate includes TLS, API keys, quotas, the audit trail${standby === 'on' ? ", the standby's memory and CPU time" : ''} and forwarding between processes.`,
-    ...auditText(bill),
-    `Prices as of ${date}. Traffic between zones and regions, load balancers and backups are not included.`,
+    ...clusterText(bill, options),
+    ...(options.audit ? auditText(bill) : []),
+    '',
+    'Assumptions:',
+    ...assumptionsOf(prices, options).map((assumption) => `- ${assumption}`),
     '',
   ].join('\n');
+}
+
+function counted(count: number, what: string): string {
+  return `${whole(count)} ${what}${count === 1 ? '' : 's'}`;
 }
 
 function whole(value: number): string {

@@ -8,8 +8,10 @@ export const MEASURED_AT = FITTED.at;
 /** The costs with default settings. */
 export const COSTS: Coefficients = FITTED.costs;
 
-/** The costs with TLS, API keys, rate limits, quotas and the audit trail. */
-export const PRODUCTION_COSTS = [FITTED.securedCosts, FITTED.auditCosts].reduce(withExtraCosts, COSTS);
+/** The costs with TLS, API keys, rate limits and quotas. */
+export const SECURED_COSTS = withExtraCosts(COSTS, FITTED.securedCosts);
+
+export const AUDIT_COSTS: ExtraCosts = FITTED.auditCosts;
 
 /** Memory use with `locks` held locks and per additional lock, for names of 21 bytes. */
 export const MEMORY = FITTED.memory;

@@ -160,6 +160,8 @@ const DAMPING = 0.2;
 /** Smaller steps don't change any printed figure. */
 const CLOSE_MS = 1e-7;
 const MICRO = 1e-6;
+/** `FrontCosts.forward` was measured with two owners, and clients' frames of this many ops. */
+const FORWARD_OPS_PER_FRAME = 64;
 
 export function withExtraCosts(costs: Coefficients, extra: ExtraCosts): Coefficients {
   const raised = <P extends keyof ExtraCosts>(part: P): Coefficients[P] => ({
@@ -184,7 +186,7 @@ export function shardsOfWorker(setting: Setting): number {
   return chainsOf(setting) / (setting.processes * setting.lanes);
 }
 
-/** Returns the frames per second on links, beyond the one per client frame that `FrontCosts.forward` includes. */
+/** Returns the frames per second on links, beyond those that `FrontCosts.forward` includes. */
 export function extraLinkFrames({
   opsPerSecond,
   opsPerFrame,
@@ -193,9 +195,9 @@ export function extraLinkFrames({
   forwarded,
 }: Setting): number {
   const owners = hasGateways ? processes : processes - 1;
-  if (owners <= 1) return 0;
+  if (owners === 0) return 0;
   const reached = owners * (1 - (1 - forwarded / owners) ** opsPerFrame);
-  return (opsPerSecond / opsPerFrame) * Math.max(0, reached - 1);
+  return opsPerSecond * Math.max(0, reached / opsPerFrame - 1 / FORWARD_OPS_PER_FRAME);
 }
 
 /** A gateway and an owner each pay half of a forwarded op, and their end of the link. */

@@ -15,7 +15,10 @@ import {
 } from './model.ts';
 
 export interface PlanLimits {
-  /** The share of a main thread's or a worker's core that may be used. */
+  /**
+   * The share of a main thread's or a worker's core that may be used. If one of three owners fails, the others use
+   * half as much again.
+   */
   readonly threadUtilization: number;
   /** The cores of each etcd member, and the share of them that may be used. */
   readonly memberCores: number;
@@ -37,6 +40,8 @@ export interface PlanLimits {
   readonly locksMax: number;
   /** The rate that a cluster's audit trail may have. Absent without a trail. */
   readonly auditedOpsPerSecond?: (owners: number, shards: number) => number;
+  /** Whether the machines have enough cores. Absent until they are chosen. */
+  readonly hasCoresFor?: (prediction: Prediction) => boolean;
 }
 
 interface Shape {
@@ -88,9 +93,9 @@ export const DEFAULT_LIMITS: PlanLimits = {
 };
 
 /** Cores that a process needs besides its workers: one for the main thread, and one for all others. */
-export const OTHER_THREADS = 2;
-/** Gateways have no vote, so one spare is enough. */
-const GATEWAYS_MIN = 2;
+const OTHER_THREADS = 2;
+/** The share of its core that a gateway may use while another is down, like an owner. */
+const FAILOVER_UTILIZATION = 0.9;
 /** One main thread can't feed more. */
 const WORKERS = [1, 2];
 /** The search tries every number up to 16, and then eight for each doubling. */
@@ -135,6 +140,12 @@ export function planWithShards(
   limits = DEFAULT_LIMITS,
 ): Plan | undefined {
   return new Planner(costs, limits).cheapest({ opsPerSecond, locks: 0 }, 1, [shards]);
+}
+
+export function firstLimitOf(costs: Coefficients, plan: Plan, limits: PlanLimits): FirstLimit {
+  const { shards, processes, lanes, hasGateways, clusterOpsPerSecond: opsPerSecond } = plan;
+  const shape = { shards, processes, lanes, hasGateways };
+  return new Planner(costs, limits).firstLimit(shape, { opsPerSecond, locks: 0 });
 }
 
 export function coresOf({ holdfastCores, etcdCores }: Plan): number {
@@ -194,7 +205,7 @@ class Planner {
     return predict(this.costs, this.settingOf(shape, opsPerSecond), this.limits.memberCores);
   }
 
-  /** Assumes that each component has its own machines, and that clients send at random times. */
+  /** Assumes that no component waits for another's cores, and that clients send at random times. */
   private settingOf(shape: Shape, opsPerSecond: number): Setting {
     const { opsPerFrame, distanceMs } = this.limits;
     return {
@@ -205,9 +216,10 @@ class Planner {
   }
 
   private gatewaysFor({ gatewayCores }: Prediction): number {
-    const { threadUtilization } = this.limits;
-    const usable = threadUtilization - this.costs.front.second / 1e6;
-    return gatewayCores === 0 ? 0 : Math.max(GATEWAYS_MIN, Math.ceil(gatewayCores / usable));
+    if (gatewayCores === 0) return 0;
+    const needed = (utilization: number): number =>
+      Math.ceil(gatewayCores / (utilization - this.costs.front.second / 1e6));
+    return Math.max(needed(this.limits.threadUtilization), needed(FAILOVER_UTILIZATION) + 1);
   }
 
   private machineCores({ shards, processes, lanes: workers }: Shape, gateways: number): number {
@@ -224,6 +236,7 @@ class Planner {
     const { cores, opsPerCommit, p50Ms } = prediction;
     const busy = this.busyPart(shape, cores);
     if (busy !== '') return busy;
+    if (limits.hasCoresFor?.(prediction) === false) return "the machines' cores";
     if (this.gatewaysFor(prediction) > LIMITS.gatewaysMax) return 'the number of gateways';
     if ((opsPerSecond * limits.bytesPerOp) / shards > limits.diskBytesPerSecond) return "etcd's disk";
     if (opsPerCommit * limits.bytesPerOp > limits.entryBytes) return "an entry's size";

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { CopyingChain } from '../../../harness/copying-chain.ts';
 import { auditNeeds, publishedPerSecond } from '../../../src/cli/capacity/audit.ts';
-import { billFor } from '../../../src/cli/capacity/bill.ts';
+import { type Bill, billFor, type Load } from '../../../src/cli/capacity/bill.ts';
 import { AUDIT_RATES, COSTS, EVENT_BYTES } from '../../../src/cli/capacity/measured.ts';
 import { readPrices } from '../../../src/cli/capacity/prices.ts';
 import { Entries, WALL } from '../../audit/entries.ts';
@@ -13,7 +13,18 @@ import { FITTED } from '../../../src/cli/capacity/fitted.ts';
 import { planFor, reachableLimits } from '../../../src/cli/capacity/plan.ts';
 
 const PRICES = 'deploy/prices.yaml';
-const LOAD = { opsPerSecond: 66_667, locks: 10_000_000, regions: 3 };
+const LOAD = { opsPerSecond: 66_667, opsPerFrame: 1, locks: 10_000_000, regions: 3 };
+const FULL = { hasCache: true, hasAudit: true };
+
+function billAt(opsPerSecond: number, more: Partial<Load> = {}, prices = readPrices(PRICES)) {
+  return billFor({ opsPerSecond, opsPerFrame: 1, locks: 100_000, regions: 1, ...more }, prices);
+}
+
+function countsOf({ lines }: Bill) {
+  return Object.fromEntries(
+    lines.flatMap(({ what, count, unit }) => (unit === 'GiB' ? [] : [[what, count]])),
+  );
+}
 
 let folder: Awaited<ReturnType<typeof temporaryFolder>>;
 beforeAll(async () => void (folder = await temporaryFolder()));
@@ -39,13 +50,43 @@ describe('the measurements', () => {
 });
 
 describe('the bill', () => {
-  it('has the three machines per region that the availability guarantee needs', () => {
-    const { lines } = billFor({ opsPerSecond: 1, locks: 1, regions: 2 }, readPrices(PRICES));
-    expect(lines[0]).toMatchObject({ what: 'Holdfast', count: 6 });
+  it.each([1, 100, 40_000])('has three machines per region for %i ops/s', (rate) => {
+    expect(countsOf(billAt(rate))).toEqual({ 'Holdfast and etcd': 3 });
+    expect(countsOf(billAt(rate, { regions: 2 }))).toEqual({ 'Holdfast and etcd': 6 });
+  });
+
+  it('takes larger machines before it takes more, at the limits that it names', () => {
+    const small = billAt(100);
+    expect(small.plan.limit.what).toBe("the machines' cores");
+    expect(billAt(0.99 * small.plan.limit.atOpsPerSecond).monthly).toBe(small.monthly);
+    const larger = billAt(1.01 * small.plan.limit.atOpsPerSecond);
+    expect([larger.machines, larger.monthly > small.monthly]).toEqual([3, true]);
+    const { atOpsPerSecond } = larger.plan.limit;
+    expect([0.99, 1.01].map((share) => billAt(share * atOpsPerSecond).machines)).toEqual([3, 4]);
+  });
+
+  it('gives etcd its own machines if none is large enough for both', () => {
+    const prices = readPrices(PRICES);
+    const small = { ...prices, machines: prices.machines.slice(0, 1) };
+    expect(countsOf(billAt(60_000, {}, small))).toEqual({ Holdfast: 3, 'etcd members': 3 });
+  });
+
+  it.each([100_000, 1_000_000])('charges less for %i ops/s the more of them share a frame', (rate) => {
+    const cores = [1, 2, 8, 64].map((opsPerFrame) => billAt(rate, { opsPerFrame }).plan.holdfastCores);
+    expect(cores).toEqual(cores.toSorted((a, b) => b - a));
+    expect(cores[0]).toBeGreaterThan(1.5 * cores[3]);
+  });
+
+  it('has enough gateways while one of them is down', () => {
+    const plans = [150, 200, 250, 300, 400].map((rate) => billAt(1_000 * rate).plan);
+    const withGateways = plans.filter(({ gateways }) => gateways > 0);
+    expect(withGateways).not.toEqual([]);
+    for (const { gateways, prediction } of withGateways)
+      expect(prediction.gatewayCores / (gateways - 1)).toBeLessThan(0.9);
   });
 
   it('gives no cluster more ops than its audit threads can publish while one is down', () => {
-    const { plan } = billFor({ ...LOAD, opsPerSecond: 10_000_000 }, readPrices(PRICES));
+    const { plan } = billFor({ ...LOAD, opsPerSecond: 10_000_000 }, readPrices(PRICES), FULL);
     expect(plan.clusterOpsPerSecond).toBeLessThan(
       publishedPerSecond(AUDIT_RATES, plan.processes - 1, plan.shards),
     );
@@ -59,27 +100,33 @@ describe('the bill', () => {
   });
 
   it.each([100_000, 100_000_000])('has one cluster for 600,000 ops/s and %i locks', (locks) => {
-    const { plan } = billFor({ opsPerSecond: 600_000, locks, regions: 1 }, readPrices(PRICES));
+    const { plan } = billAt(600_000, { locks });
     expect(plan.clusters).toBe(1);
     expect(plan.shards).toBeGreaterThanOrEqual(locks / 10_000_000);
   });
 
   it("counts the standby's memory and CPU time", () => {
     const [on, off] = [true, false].map((hasStandby) =>
-      billFor({ ...LOAD, locks: 3e8 }, readPrices(PRICES), hasStandby),
+      billFor({ ...LOAD, locks: 3e8 }, readPrices(PRICES), { hasStandby }),
     );
     const [gibOn, gibOff] = [on, off].map(({ lines }) => Number(/([\d.]+) GiB/.exec(lines[0].why)![1]));
-    expect(gibOn).toBeGreaterThan(1.5 * gibOff);
+    // Without a copy, an owner needs nearly as much as a reserve for a takeover.
+    expect(gibOn).toBeGreaterThan(1.1 * gibOff);
     expect(on.plan.holdfastCores).toBeGreaterThan(off.plan.holdfastCores);
   });
 
-  it('charges for TLS, quotas and the audit trail', () => {
-    const { clusterOpsPerSecond, processes, prediction } = billFor(LOAD, readPrices(PRICES)).plan;
-    const opUs = COSTS.other.op + FITTED.securedCosts.other + FITTED.auditCosts.other;
-    expect(1e6 * prediction.cores.other).toBeCloseTo(
-      opUs * clusterOpsPerSecond + COSTS.other.second * processes,
-    );
-  });
+  it.each([true, false])(
+    'charges for TLS and quotas, and for an audit trail if there is one: %s',
+    (hasAudit) => {
+      const { clusterOpsPerSecond, processes, prediction } = billFor(LOAD, readPrices(PRICES), {
+        hasAudit,
+      }).plan;
+      const opUs = COSTS.other.op + FITTED.securedCosts.other + (hasAudit ? FITTED.auditCosts.other : 0);
+      expect(1e6 * prediction.cores.other).toBeCloseTo(
+        opUs * clusterOpsPerSecond + COSTS.other.second * processes,
+      );
+    },
+  );
 
   it('has a plan even if the costs come from a slow machine', () => {
     const slow = { ...COSTS, roundTrip: { ...COSTS.roundTrip, baseMs: 20 } };
@@ -89,22 +136,24 @@ describe('the bill', () => {
 
   it('is the sum of its lines, each a count times a price, and grows with the load', () => {
     const prices = readPrices(PRICES);
-    const bill = billFor(LOAD, prices);
+    const bill = billFor(LOAD, prices, FULL);
     for (const { count, eachMonthly, monthly } of bill.lines)
       expect(monthly).toBeCloseTo(count * eachMonthly);
     expect(bill.monthly).toBeCloseTo(bill.lines.reduce((sum, { monthly }) => sum + monthly, 0));
-    const counts = Object.fromEntries(bill.lines.map(({ what, count }) => [what, count]));
-    expect(counts).toMatchObject({ Redis: 3, 'Kafka brokers': 9 });
-    expect(counts['etcd members'] % 9).toBe(0);
-    expect(billFor({ ...LOAD, opsPerSecond: 10_000_000 }, prices).monthly).toBeGreaterThan(20 * bill.monthly);
-    expect(billFor({ ...LOAD, locks: 1e9 }, prices).monthly).toBeGreaterThan(bill.monthly);
+    expect(countsOf(bill)).toEqual({ 'Holdfast and etcd': 9, Redis: 3, 'Kafka brokers': 9 });
+    expect(billFor({ ...LOAD, opsPerSecond: 10_000_000 }, prices, FULL).monthly).toBeGreaterThan(
+      20 * bill.monthly,
+    );
+    expect(billFor({ ...LOAD, locks: 1e9 }, prices, FULL).monthly).toBeGreaterThan(bill.monthly);
     const dearer = {
       ...prices,
       machines: prices.machines.map((one) => ({ ...one, hourly: 2 * one.hourly })),
     };
-    expect(billFor(LOAD, dearer).monthly).toBeGreaterThan(1.1 * bill.monthly);
-    const small = { ...prices, machines: prices.machines.slice(0, 1) };
-    expect(() => billFor(LOAD, small)).toThrow(/no machine in the price list has \d processors and .* GiB/);
+    expect(billFor(LOAD, dearer, FULL).monthly).toBeGreaterThan(1.1 * bill.monthly);
+    const small = { ...prices, machines: [{ ...prices.machines[0], memoryGib: 1 }] };
+    expect(() => billFor({ ...LOAD, locks: 1e9 }, small)).toThrow(
+      /no machine in the price list has \d processors and .* GiB/,
+    );
   });
 });
 
@@ -139,14 +188,22 @@ describe('a price list', () => {
 
 describe('holdfast capacity', () => {
   it('prints a table or JSON', async () => {
-    const args = ['capacity', '--ops', '66667', '--locks', '10M', '--regions', '3'];
+    const args = ['capacity', '--ops', '66667', '--locks', '10M', '--regions', '3', '--cache', '--audit'];
     const { stdout } = await holdfast(args, folder.path);
     expect(stdout).toMatch(/^total +[\d,]+$/m);
-    expect(stdout).toContain('10,500 USD per month');
     expect(stdout).toMatch(/needs at least 1 of its processes, 6 partitions, 1 sink /);
-    const { monthly } = billFor(LOAD, readPrices(PRICES));
+    const { monthly } = billFor(LOAD, readPrices(PRICES), FULL);
     const response = JSON.parse((await holdfast([...args, '--json'], folder.path)).stdout) as object;
-    expect(response).toMatchObject({ load: LOAD, monthly, currency: 'USD', published: { monthly: 10_500 } });
+    expect(response).toMatchObject({ load: LOAD, monthly, currency: 'USD', machines: 21 });
+    expect(response).not.toHaveProperty('published');
+  });
+
+  it('adds nothing that was not asked for, and prints what it assumes', async () => {
+    const { stdout } = await holdfast(['capacity', '--ops', '40k'], folder.path);
+    expect(stdout).toMatch(/need 3 machines.*Assumptions:\n- Clients send 1 op per frame/s);
+    expect(stdout).not.toMatch(/Redis|Kafka|Reference/);
+    const batched = await holdfast(['capacity', '--ops', '40k', '--ops-per-frame', '64'], folder.path);
+    expect(batched.stdout).toContain('64 ops per frame');
   });
 
   it('names the first limit of ten million ops/s, and what is extrapolated', async () => {
@@ -158,6 +215,7 @@ describe('holdfast capacity', () => {
     [['--ops', '66,667'], /allowed: a number 1–1,000,000,000, written as/],
     [['--ops', '0'], /allowed: a number/],
     [[], /required option '--ops/],
+    [['--ops', '1', '--ops-per-frame', '0'], /allowed: an integer 1–1000/],
     [['--ops', '1', '--regions', '0'], /allowed: an integer 1–50/],
     [['--ops', '1', '--prices', 'none.yaml'], /the price list cannot be read/],
   ])('rejects %j', async (args, cause) => {
