@@ -89,12 +89,12 @@ function auditedOpsPerSecond(owners: number, shards: number): number {
 }
 
 function clusterLines({ machines }: Layout, { clusters, prediction }: Plan, regions: number): BillLine[] {
-  return machines.map(({ what, count, machine, coresAt, bytes }) =>
+  return machines.map(({ what, count, machine, coresAt, usedBytes }) =>
     machineLine(
       what,
       count * clusters * regions,
       machine,
-      `each uses ${coresAt(prediction).toFixed(1)} of ${machine.processors} cores, and needs ${(bytes / GIB).toFixed(1)} GiB`,
+      `each uses ${coresAt(prediction).toFixed(1)} of ${machine.processors} cores, and ${(usedBytes / GIB).toFixed(1)} GiB`,
     ),
   );
 }

@@ -12,7 +12,8 @@ interface Role {
   readonly count: number;
   /** The cores that each of them uses at a load. */
   readonly coresAt: (prediction: Prediction) => number;
-  /** The memory that each must have, including its reserve. */
+  /** The memory that each uses, and that it must have with its reserve. */
+  readonly usedBytes: number;
   readonly bytes: number;
 }
 
@@ -36,6 +37,7 @@ export const GIB = 1024 ** 3;
 const MEMORY_SHARE = 0.7;
 /** The model was measured on two cores. With one, the main thread and the worker would wait for each other. */
 const PROCESSORS_MIN = 2;
+const GATEWAYS = 'Holdfast gateways';
 
 /**
  * A single shard runs on the machines of three owners, if the list has a machine that is large enough for both.
@@ -49,6 +51,7 @@ export function layoutOf(plan: Plan, locks: number, hasStandby: boolean, prices:
     what: 'Holdfast and etcd',
     count: member.count,
     coresAt: (prediction) => owner.coresAt(prediction) + member.coresAt(prediction),
+    usedBytes: owner.usedBytes + member.usedBytes,
     bytes: owner.bytes + member.bytes,
   };
   const processorsOf = (role: Role): number =>
@@ -71,8 +74,6 @@ export function hasCoresFor({ machines }: Layout, prediction: Prediction): boole
   );
 }
 
-const GATEWAYS = 'Holdfast gateways';
-
 function rolesOf(
   { processes, shards, gateways }: Plan,
   locks: number,
@@ -87,26 +88,31 @@ function rolesOf(
       what: 'Holdfast',
       count: processes,
       coresAt: ({ cores }) => (cores.front + cores.lanes + cores.other) / processes,
-      bytes: memoryFor(share * locks, 'process') / ownerMemoryShare,
+      ...memoryFor(share * locks, 'process', ownerMemoryShare),
     },
     member: {
       what: 'etcd members',
       count: shards * DEFAULT_LIMITS.membersPerShard,
       coresAt: ({ cores }) => cores.etcd / shards,
-      bytes: memoryFor(locks / shards, 'etcd') / MEMORY_SHARE,
+      ...memoryFor(locks / shards, 'etcd'),
     },
     gateway: {
       what: GATEWAYS,
       count: gateways,
       coresAt: ({ gatewayCores }) => gatewayCores / gateways,
-      bytes: MEMORY.processBytes / MEMORY_SHARE,
+      ...memoryFor(0, 'process'),
     },
   };
 }
 
-function memoryFor(locks: number, of: 'process' | 'etcd'): number {
+function memoryFor(
+  locks: number,
+  of: 'process' | 'etcd',
+  share = MEMORY_SHARE,
+): Pick<Role, 'usedBytes' | 'bytes'> {
   const more = Math.max(0, locks - MEMORY.locks);
-  return MEMORY[`${of}Bytes`] + more * MEMORY[`${of}BytesPerLock`];
+  const usedBytes = MEMORY[`${of}Bytes`] + more * MEMORY[`${of}BytesPerLock`];
+  return { usedBytes, bytes: usedBytes / share };
 }
 
 function cheapest({ machines }: Prices, processors: number, bytes: number): MachinePrice | undefined {

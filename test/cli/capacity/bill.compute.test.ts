@@ -110,8 +110,7 @@ describe('the bill', () => {
       billFor({ ...LOAD, locks: 3e8 }, readPrices(PRICES), { hasStandby }),
     );
     const [gibOn, gibOff] = [on, off].map(({ lines }) => Number(/([\d.]+) GiB/.exec(lines[0].why)![1]));
-    // Without a copy, an owner needs nearly as much as a reserve for a takeover.
-    expect(gibOn).toBeGreaterThan(1.1 * gibOff);
+    expect(gibOn).toBeGreaterThan(1.5 * gibOff);
     expect(on.plan.holdfastCores).toBeGreaterThan(off.plan.holdfastCores);
   });
 
