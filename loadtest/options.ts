@@ -9,6 +9,7 @@ import { stretchesOf } from './schedule/profile.ts';
 import { scaled, secondsOf } from './schedule/rate.ts';
 import { demandOf } from './schedule/demand.ts';
 import { sizeOf } from './size.ts';
+import { hasSharedPool } from './steps.ts';
 import { warningsOf } from './warnings.ts';
 import { newRunName, socketsFor, type LoadSettings } from './settings.ts';
 import { readWorkload, workloadNames, type Step, type Workload } from './workload.ts';
@@ -68,7 +69,8 @@ export function optionsOf(flags: LoadFlags): Drive {
     namesFile: flags.namesFile,
     ownersFile: flags.ownersFile,
     run: newRunName(),
-    areNamesShared: flags.shareNames === true,
+    // A copy of a part's hot locks in each process would hide their contention.
+    areNamesShared: flags.shareNames === true || hasSharedPool(workload),
     pipelining: flags.pipelining,
     isSpinning: flags.spin === true,
     usesSentOnce: flags.sentOnce,
@@ -93,7 +95,7 @@ function checkSettings({ workload, areNamesShared, inFlight, profile }: LoadSett
       `--in-flight has no rate for the profile ${profile} to change; allowed: steady or soak`,
     );
   }
-  if (areNamesShared && workload.popularity === 'own') {
+  if (areNamesShared && workload.popularity === 'own' && !hasSharedPool(workload)) {
     throw new ConfigError('--share-names is for workloads whose popularity is uniform or zipf');
   }
 }
@@ -104,8 +106,8 @@ function withFlags(workload: Workload, { hold, ttl }: LoadFlags): Workload {
     if (step.call === 'hold') return hold === undefined ? step : { ...step, ms: [hold, hold] };
     return ttl === undefined ? step : { ...step, ttlMs: ttl };
   };
-  const parts = workload.parts.map(({ weight, before, cycle, after }) => ({
-    weight,
+  const parts = workload.parts.map(({ before, cycle, after, ...others }) => ({
+    ...others,
     before: before.map(change),
     cycle: cycle.map(change),
     after: after.map(change),

@@ -32,6 +32,7 @@ export interface LoadSettings {
    * together.
    */
   readonly opsPerFrame: number;
+  /** The number of the workload's names. A part may have its own besides (pools.ts). */
   readonly names: number;
   /** A file of lock names, one per line and all the same length. If undefined, the driver generates names. */
   readonly namesFile: string | undefined;
@@ -101,6 +102,7 @@ export function isForFrames({ protocol, workload }: Pick<LoadSettings, 'protocol
   return (
     protocol === 'binary' &&
     workload.popularity === 'own' &&
+    workload.parts.every(({ pool }) => pool === undefined) &&
     workload.expect.length === 0 &&
     // All its acquires are the same frames, on the same names.
     stepsOf(workload).filter(({ call }) => call === 'acquire').length <= 1 &&

@@ -6,7 +6,7 @@ import { slackOfOneOp } from './schedule/demand.ts';
 import { settleSecondsOf } from './schedule/knee.ts';
 import { opsUntil, secondsOf } from './schedule/rate.ts';
 import { isForFrames, type LoadSettings } from './settings.ts';
-import { cycleSecondsOf, hasSetup, heldAfter, stepsOf } from './steps.ts';
+import { cycleSecondsOf, hasSetup, heldAfter, namesAtOnce } from './steps.ts';
 import { TOLERANCE } from './verdict/delivery.ts';
 
 /** The default number of clients of the general engine. */
@@ -19,18 +19,20 @@ type Load = Pick<LoadSettings, 'workload' | 'protocol' | 'profile' | 'stretches'
 
 export function sizeOf(flags: LoadFlags, load: Load): Size {
   const { workload, protocol, setupRate = Infinity } = load;
-  const { defaults, popularity, parts } = workload;
+  const { defaults, parts } = workload;
+  const users = parts.filter(({ pool }) => pool === undefined);
+  const isPrivate = workload.popularity === 'own' && users.length > 0;
   const { processes = 1, namesFile } = flags;
   const sockets = flags.sockets ?? defaults.sockets ?? (protocol === 'http' ? HTTP_SOCKETS : SOCKETS);
   const opsPerFrame = frameOf(flags, load);
   const usual = parts.some(({ before }) => heldAfter(before) > 0)
     ? Math.min(NAMES, Math.ceil(setupRate * SETUP_SECONDS))
     : NAMES;
-  const acquires = stepsOf(workload).map((step) => (step.call === 'acquire' ? step.times : 1));
-  // Each client needs private names for all the locks that it holds at once.
-  const atOnce = Math.max(...acquires, ...parts.map(({ before }) => heldAfter(before)));
+  const atOnce = namesAtOnce(users);
   const isFast = isForFrames(load);
   if (namesFile !== undefined) {
+    if (users.length < parts.length)
+      throw new ConfigError('--names-file is for workloads whose parts have no "names" or "popularity"');
     const { length } = readNames(namesFile);
     const wanted = flags.names ?? Math.min(length, defaults.names ?? Infinity);
     const sharers = flags.shareNames ? 1 : processes;
@@ -39,17 +41,17 @@ export function sizeOf(flags: LoadFlags, load: Load): Size {
       throw new ConfigError(`${namesFile}: the names file has ${length} names; needed: ${needed}`);
     const each = Math.floor(needed / sharers);
     const frame = isFast ? Math.min(opsPerFrame, each) : opsPerFrame;
-    const clientsMax = popularity === 'own' ? Math.floor(each / atOnce) * processes : Infinity;
+    const clientsMax = isPrivate ? Math.floor(each / atOnce) * processes : Infinity;
     const clients = Math.min(flags.clients ?? defaults.clients ?? CLIENTS, clientsMax);
     return { sockets, opsPerFrame: frame, names: sharers * (isFast ? each - (each % frame) : each), clients };
   }
   const names = flags.names ?? defaults.names ?? usual;
-  const usualClients = popularity === 'own' ? Math.min(Math.ceil(names / atOnce), CLIENTS) : CLIENTS;
+  const usualClients = Math.min(isPrivate ? Math.ceil(names / atOnce) : usual, CLIENTS);
   const clients = Math.max(
-    flags.clients ?? defaults.clients ?? (popularity === 'own' ? usualClients : Math.min(CLIENTS, usual)),
+    flags.clients ?? defaults.clients ?? usualClients,
     hasSetup(workload) ? parts.length * processes : 1,
   );
-  const namesMin = popularity === 'own' && !isFast ? Math.ceil(clients / processes) * processes * atOnce : 1;
+  const namesMin = isPrivate && !isFast ? Math.ceil(clients / processes) * processes * atOnce : 1;
   return { sockets, opsPerFrame, names: Math.max(names, namesMin), clients };
 }
 

@@ -1,5 +1,5 @@
 # Holdfast's service levels and stretch goals. `holdfast slo` checks them on a running cluster, and `npm run slo` on
-# servers that it starts beside the load. `--stretch` checks the goals. docs/reference/load.md explains this file.
+# servers that it starts beside the load. `--stretch` checks the goals. docs/reference/load.md and README.md explain this file.
 
 # A profile's figures count all ops of `runs` runs. These settings keep the service levels within ten minutes.
 # Profiles with a low rate have a longer warm-up, because V8 compiles only code that has run often enough.

@@ -27,8 +27,13 @@ export interface HoldStep {
 
 export type Step = CallStep | HoldStep;
 
+/** With `own`, each client has private names. */
+export type Popularity = 'own' | 'uniform' | { readonly zipf: number };
+
 export interface Part {
   readonly weight: number;
+  /** The names that no other part uses. Without them, it uses the workload's. */
+  readonly pool?: { readonly popularity: Popularity; readonly names: number | undefined };
   /** The setup, which runs once for every name before the load starts. */
   readonly before: readonly CallStep[];
   readonly cycle: readonly Step[];
@@ -68,6 +73,17 @@ export function heldAfter(steps: readonly Step[]): number {
     if (step.call === 'release' || step.call === 'session.end') held = 0;
   }
   return held;
+}
+
+/** The private names that a client needs for all the locks that it holds at once. */
+export function namesAtOnce(parts: readonly Part[]): number {
+  const acquires = stepsOf({ parts }).map((step) => (step.call === 'acquire' ? step.times : 1));
+  return Math.max(1, ...acquires, ...parts.map(({ before }) => heldAfter(before)));
+}
+
+/** Whether the clients of a part contend for names that it has declared itself. */
+export function hasSharedPool({ parts }: Parts): boolean {
+  return parts.some(({ pool }) => pool !== undefined && pool.popularity !== 'own');
 }
 
 export function stepsOf({ parts }: Parts): Step[] {
@@ -111,6 +127,12 @@ export function opsOf(part: Pick<Part, 'before' | 'cycle'>): number {
   return sum(opsByStep(part));
 }
 
+/** By part: how many of its cycles begin for each op of the workload. */
+export function cyclesPerOp({ parts }: Parts): number[] {
+  const weights = sum(parts.map(({ weight }) => weight));
+  return parts.map((part) => part.weight / weights / opsOf(part));
+}
+
 /** Whether the steps end while locks are held. */
 export function leavesLocks({ parts }: Parts): boolean {
   const changesClaims = ({ call }: Step): boolean => ['acquire', 'release', 'session.end'].includes(call);
@@ -120,7 +142,7 @@ export function leavesLocks({ parts }: Parts): boolean {
 }
 
 /** @param within 0 for the shortest hold times, and 1 for the longest */
-export function holdSecondsOf({ cycle }: Part, within: number): number {
+export function holdSecondsOf({ cycle }: Pick<Part, 'cycle'>, within: number): number {
   return (
     sum(cycle.map((step) => (step.call === 'hold' ? step.ms[0] + within * (step.ms[1] - step.ms[0]) : 0))) /
     1000

@@ -2,12 +2,13 @@
 import { ConfigError } from '../src/platform/config/error.ts';
 import { type LoadFlags, OPS_PER_FRAME } from './flags.ts';
 import { readNames } from './names.ts';
-import { whole } from './report/text.ts';
-import type { Demand } from './results/demand.ts';
+import { poolsOf } from './pools.ts';
+import { digits, whole } from './report/text.ts';
+import { type Demand, grantsPerSecond } from './results/demand.ts';
 import { sum } from './results/statistics.ts';
 import { settleSecondsOf } from './schedule/knee.ts';
 import { opsUntil, type Stretch } from './schedule/rate.ts';
-import { isForFrames, type LoadSettings, setupSecondsOf } from './settings.ts';
+import { isForFrames, type LoadSettings, setupSecondsOf, share } from './settings.ts';
 import { flagOf } from './shared-flags.ts';
 import { heldAfter, setupTtlMs, stepsOf } from './steps.ts';
 import { obstaclesOf } from './verdict/delivery.ts';
@@ -21,6 +22,7 @@ export function warningsOf(flags: LoadFlags, settings: LoadSettings, demand: Dem
     ...settings.workload.warnings,
     ...ofRates(flags, settings),
     ...ofSize(flags, settings),
+    ...ofPools(flags, settings, demand),
     ...ofFlags(flags, settings),
     ...ofSetup(settings),
     ...foreseenObstacles(settings, demand).map((obstacle) => `the result may be inconclusive: ${obstacle}`),
@@ -122,6 +124,32 @@ function ofSize(flags: LoadFlags, settings: LoadSettings): unknown[] {
       kept < names &&
       !acquiresMore &&
       `${ofNames} has no effect beyond the ${whole(kept)} locks that the clients acquire in their setup`,
+  ];
+}
+
+function ofPools(flags: LoadFlags, settings: LoadSettings, { hottest }: Demand): unknown[] {
+  const { parts } = settings.workload;
+  const { processes = 1, drivers = 1, namesFile } = flags;
+  const copies = settings.areNamesShared ? 1 : processes;
+  const rateMax = hottest ? grantsPerSecond(hottest, 0) / hottest.acquiresPerOp : Infinity;
+  return [
+    // A short run can meet its targets before the queue is long.
+    settings.inFlight === undefined &&
+      settings.stretches.some(({ from, to }) => Math.max(from, to) > rateMax) &&
+      `the hold time of the hottest lock allows at most ${digits(rateMax * drivers)} ops/s; above that, its queue keeps growing`,
+    flags.names !== undefined &&
+      parts.every(({ pool }) => pool) &&
+      '--names has no effect, because every part has its own',
+    ...poolsOf(share(settings, processes)[0]).map(
+      ({ parts: [part], count }) =>
+        count > Math.ceil((part.pool?.names ?? Infinity) / copies) &&
+        `"names" of part ${parts.indexOf(part) + 1} is raised to ${whole(count * copies)}, because each client ` +
+          'needs its own; for clients that contend, set "popularity"',
+    ),
+    hottest &&
+      drivers > 1 &&
+      namesFile === undefined &&
+      `each of the ${drivers} drivers has its own names, so a lock gets only one driver's acquires`,
   ];
 }
 

@@ -29,6 +29,7 @@ import {
   opsByStep,
   opsOf,
   type Part,
+  type Popularity,
   type Step,
   stepsOf,
 } from './steps.ts';
@@ -40,9 +41,6 @@ const CALLS = [
   ...['session.open', 'session.keepalive', 'session.end'],
 ] as readonly Call[];
 
-/** With `own`, each client has private names. */
-export type Popularity = 'own' | 'uniform' | { readonly zipf: number };
-
 /** The 16 bytes of a UUID, or 22 characters as the TypeScript client sends them. */
 export type TokenFormat = 'uuid' | 'text';
 
@@ -50,6 +48,7 @@ export interface Workload {
   readonly name: string;
   readonly about: string;
   readonly parts: readonly Part[];
+  /** That of the workload's names, which the parts without a pool use. */
   readonly popularity: Popularity;
   /** Whether binary acquires and renewals subscribe to the events of their claims. JSON always does. */
   readonly events: boolean;
@@ -102,7 +101,17 @@ const stepSchema = z.preprocess(
     .refine((step) => Object.keys(step).length === 1, STEP),
 );
 const steps = z.array(stepSchema, list);
+const popularitySchema = z.union(
+  [oneOf(['own', 'uniform']), z.strictObject({ zipf: z.number().min(0).max(10) })],
+  {
+    error: () => 'own, uniform, or zipf: 0–10',
+  },
+);
+/** The driver keeps a few numbers for each name. */
+const PART_NAMES_MAX = 10_000_000;
 const partShape = {
+  names: count.max(PART_NAMES_MAX, `at most ${PART_NAMES_MAX}`).optional(),
+  popularity: popularitySchema.optional(),
   before: steps.optional(),
   cycle: steps.min(1, 'at least one step'),
   after: steps.optional(),
@@ -129,11 +138,7 @@ const fileSchema = strict({
   about: z.string('a sentence'),
   ...defaultsShape,
   ...lockShape,
-  popularity: z
-    .union([oneOf(['own', 'uniform']), z.strictObject({ zipf: z.number().min(0).max(10) })], {
-      error: () => 'own, uniform, or zipf: 0–10',
-    })
-    .default('own'),
+  popularity: popularitySchema.default('own'),
   events: z.boolean('true or false').default(false),
   tokens: oneOf(['uuid', 'text'], 'uuid or text').default('uuid'),
   expect: z.array(z.string('error codes'), 'a list of codes').default([]),
@@ -148,6 +153,7 @@ const fileSchema = strict({
 
 type ParsedStep = z.infer<typeof stepSchema>;
 type ParsedFile = z.infer<typeof fileSchema>;
+type ParsedPart = NonNullable<ParsedFile['mix']>[number];
 
 export function workloadNames(): string[] {
   return readdirSync(dataFile('workloads'))
@@ -186,12 +192,13 @@ export function parseWorkload(content: unknown, name: string, where = name): Wor
   const toStep = (step: ParsedStep): Step => stepOf(step, file);
   const given = (file.mix ?? [{ weight: 1, cycle: file.cycle! }]).map((part) => ({
     weight: part.weight,
+    ...poolOf(part, file),
     before: (part.before ?? file.before ?? []).map(toStep),
     cycle: part.cycle.map(toStep),
     after: (part.after ?? file.after ?? []).map(toStep),
   }));
-  const all = given.map(({ weight, before, cycle, after }) => {
-    const part = { weight, before: before.filter(isCall), cycle, after: after.filter(isCall) };
+  const all = given.map(({ before, cycle, after, ...others }) => {
+    const part = { ...others, before: before.filter(isCall), cycle, after: after.filter(isCall) };
     return { ...part, cycle: cycle.filter((_, i) => !isIdleHold(part, i)) };
   });
   if (all.some((part) => opsOf(part) === 0)) {
@@ -210,6 +217,13 @@ export function parseWorkload(content: unknown, name: string, where = name): Wor
     defaults: defaultsSchema.parse(file),
     warnings: warningsOf(file, all, sizeOf(given) > sizeOf(all)).map((text) => `${where}: ${text}`),
   };
+}
+
+/** A part that sets `names` or `popularity` has its own names, and inherits the other setting. */
+function poolOf(part: ParsedPart, file: ParsedFile): Pick<Part, 'pool'> {
+  if (part.names === undefined && part.popularity === undefined) return {};
+  const { popularity = file.popularity, names = popularity === 'own' ? undefined : file.names } = part;
+  return { pool: { popularity, names } };
 }
 
 function sizeOf(parts: readonly Record<'before' | 'cycle' | 'after', readonly Step[]>[]): number {

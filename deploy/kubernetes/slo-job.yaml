@@ -1,5 +1,13 @@
 # Checks the service levels from several pods, which start together and each send their share of the rate.
-# docs/reference/load.md shows how to start it and merge the results. Set `image`, HOLDFAST_URL and the number of pods.
+# It runs beside a service that was installed by docs/operating/kubernetes.md. Set `image`, HOLDFAST_URL and the
+# number of pods, then:
+#
+#   kubectl --namespace holdfast create secret generic holdfast-slo --from-literal api-key="$KEY" --from-literal start-at=$(($(date +%s) + 120))
+#   kubectl --namespace holdfast apply -f deploy/kubernetes/slo-job.yaml
+#   # when all pods have ended:
+#   kubectl --namespace holdfast logs -l job-name=holdfast-slo --tail=-1 > pods.log
+#   holdfast slo --merge pods.log --out report
+#   kubectl --namespace holdfast delete job,secret holdfast-slo
 apiVersion: batch/v1
 kind: Job
 metadata:

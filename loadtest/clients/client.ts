@@ -10,10 +10,10 @@ export interface Held {
 }
 
 export class Client {
+  /** Unique among the clients of all processes that share their names. */
   readonly number: number;
   readonly socket: number;
-  /** The first of this client's private names, and how many of them it has used. */
-  readonly firstName: number;
+  /** How often it has picked a private name. */
   usedNames = 0;
   part: Part;
   /** The current steps: the cycle, the setup (`before`) or the teardown (`after`). */
@@ -32,10 +32,9 @@ export class Client {
   /** A session call failed, so the rest of the cycle is skipped. */
   hasFailed = false;
 
-  constructor(number: number, socket: number, firstName: number, part: Part) {
+  constructor(number: number, socket: number, part: Part) {
     this.number = number;
     this.socket = socket;
-    this.firstName = firstName;
     this.part = part;
   }
 }

@@ -16,6 +16,7 @@ import { Clock, type EngineHooks } from '../schedule/clock.ts';
 import { drain, RETRY_MS } from '../schedule/drain.ts';
 import { Setup } from '../schedule/setup.ts';
 import { namesOf, ownersOf, type Names } from '../names.ts';
+import { poolsOf, sharersOf, sizeOfPools } from '../pools.ts';
 import { Recorder } from '../results/recorder.ts';
 import type { LoadResult, Safety } from '../results/result.ts';
 import { SafetyChecker, type ClaimObserver } from '../safety/checker.ts';
@@ -71,7 +72,7 @@ export class ClientsEngine {
   /** For each name, the index of the server that owns it; undefined if the owners are unknown. */
   private readonly owners: number[] | undefined;
   private readonly servers: number;
-  private readonly picker: Picker;
+  private readonly pickers = new Map<Part, Picker>();
   private readonly transport: Transport;
   private readonly checker: SafetyChecker | undefined;
   private readonly observer: ClaimObserver;
@@ -110,15 +111,20 @@ export class ClientsEngine {
     this.names = namesOf(settings, names);
     this.checker = observer === undefined ? new SafetyChecker((i) => this.names.nameOf(i)) : undefined;
     this.observer = observer ?? this.checker!;
-    this.handOffs = new HandOffs(names, this.recorder);
-    this.picker = new Picker(workload.popularity, names, clients);
+    const pools = poolsOf(settings);
+    this.handOffs = new HandOffs(sizeOfPools(pools), this.recorder);
+    for (const pool of pools) {
+      const picker = new Picker(pool, clients * sharersOf(settings));
+      for (const part of pool.parts) this.pickers.set(part, picker);
+    }
     this.claims = process * CLAIMS_OF_A_PROCESS;
     this.transport = this.newTransport();
     const { parts } = workload;
     this.free = new FreeClients(parts, hasSetup(workload));
+    const first = settings.areNamesShared ? process * clients : 0;
     this.clients = Array.from(
       { length: clients },
-      (_, i) => new Client(i, i % settings.sockets, this.picker.firstNameOf(i), parts[i % parts.length]),
+      (_, i) => new Client(first + i, i % settings.sockets, parts[i % parts.length]),
     );
   }
 
@@ -260,7 +266,7 @@ export class ClientsEngine {
   private call(client: Client, step: CallStep): void {
     switch (step.call) {
       case 'acquire': {
-        const names = this.picker.pick(client, step.times);
+        const names = this.pick(client, step);
         client.pending += names.length;
         for (const name of names) this.acquire(client, step, name);
         return;
@@ -279,7 +285,7 @@ export class ClientsEngine {
         const mine = [...client.held.values()];
         const names =
           mine.length === 0
-            ? this.picker.pick(client, step.times)
+            ? this.pick(client, step)
             : Array.from({ length: step.times }, (_, i) => mine[i % mine.length].name);
         client.pending += names.length;
         for (const name of names) this.send(client, step, name, undefined);
@@ -292,6 +298,10 @@ export class ClientsEngine {
         client.pending++;
         this.send(client, step, -1, undefined);
     }
+  }
+
+  private pick(client: Client, { times }: CallStep): number[] {
+    return this.pickers.get(client.part)!.pick(client, times);
   }
 
   private acquire(client: Client, step: CallStep, name: number): void {
@@ -401,7 +411,7 @@ export class ClientsEngine {
     const { kind, dueAt, status, code } = call;
     const { scheduledAt } = call.client!;
     const isExpected = this.settings.workload.expect.includes(code);
-    const hasWaited = call.wasQueued || wasPassedOn || code === 'wait_timeout';
+    const hasWaited = call.wasQueued || wasPassedOn || code === 'wait_timeout' || code === 'queue_full';
     const label = call.isOfOther
       ? this.labels.ofOthers(kind as 'get' | 'cached')
       : this.labels.of(kind, isGood, hasWaited);

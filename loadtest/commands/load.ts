@@ -8,7 +8,8 @@ import { readNames } from '../names.ts';
 import { optionsOf, readFlags } from '../options.ts';
 import { say, warn } from '../report/terminal.ts';
 import { whole } from '../report/text.ts';
-import { failureOf, kneeOf, reportOf } from '../results/summary.ts';
+import { failureOf, kneeOf, reportOf, waitsText } from '../results/summary.ts';
+import { waitsOf } from '../results/waits.ts';
 import { opsUntil, secondsOf } from '../schedule/rate.ts';
 import { warnOfUnused } from '../shared-flags.ts';
 import type { Decision } from '../verdict/decide.ts';
@@ -25,14 +26,20 @@ export async function runLoad(flags: LoadFlags, checksAccess = false): Promise<n
     : await measure(flags, checksAccess);
   const decision = judgeLoad(result);
   const { status, reasons, checks, diagnosis } = decision;
+  const waits = waitsOf([result]);
   const lines = [
     reportOf(result),
     ...(result.steps ? [kneeOf(result, status === 'inconclusive')] : []),
     ...verdictLines(result, decision),
+    ...(waits?.canWait ? [`waits, which the objective's P95 excludes: ${waitsText(waits)}`] : []),
   ];
   const isEmpty = result.answered === 0 && !isInterrupted;
   const failure = failureOf(result) ?? (isEmpty ? 'no op was measured' : undefined);
-  printResult(lines.join('\n'), { ...result, diagnosis, verdict: { status, reasons, checks } }, flags.json);
+  printResult(
+    lines.join('\n'),
+    { ...result, waits, diagnosis, verdict: { status, reasons, checks } },
+    flags.json,
+  );
   if (failure !== undefined) say(`load: ${failure}`);
   return failure === undefined ? 0 : 1;
 }

@@ -2,6 +2,7 @@
 import { quoted } from '../../src/cli/client/text.ts';
 import { CommandError, Exit } from '../../src/cli/exit.ts';
 import type { Drive } from '../drive.ts';
+import { poolsOf, sizeOfPools } from '../pools.ts';
 import { say } from '../report/terminal.ts';
 import { whole } from '../report/text.ts';
 import type { SharedFlags } from '../shared-flags.ts';
@@ -68,7 +69,7 @@ export function announcement({ settings, startAt }: Drive): string {
   return [
     `Sending ${amount} of ${workload.name} to ${addressesText(servers)}`,
     `for ${Number(settings.seconds.toFixed(3))} s after a warm-up of ${settings.warmupSeconds} s,`,
-    `over ${whole(settings.sockets)} sockets, on up to ${whole(settings.names)} locks ${names}.`,
+    `over ${whole(settings.sockets)} sockets, on up to ${whole(sizeOfPools(poolsOf(settings)))} locks ${names}.`,
     ...(setupSecondsOf(settings) >= 1 ? [`The setup takes ${whole(setupSecondsOf(settings))} s.`] : []),
     ...(leavesLocks(workload) ? ['This workload leaves its locks held until they expire.'] : []),
     ...(startAt === undefined ? [] : [`It starts at ${new Date(startAt).toISOString()}.`]),

@@ -6,6 +6,7 @@ import { CODES, type ErrorCode } from '../../src/platform/errors.ts';
 import { digits, whole } from '../report/text.ts';
 import { CALLER_LIMITS, type LoadResult, type ProcessDelays, type Second } from '../results/result.ts';
 import { sum } from '../results/statistics.ts';
+import { contentionOf, type Miss } from './contention.ts';
 
 /** A starved driver reads about as late as it sends, so its send lag is at least this share of the latency. */
 const LAG_SHARE = 0.4;
@@ -43,6 +44,7 @@ export interface Diagnosis {
     | 'rate limit'
     | 'quota'
     | 'rejections'
+    | 'contention'
     | 'driver'
     | 'main threads'
     | 'workers'
@@ -76,13 +78,30 @@ export function diagnose(
   return { ...found, advice: (isEmbedded && EMBEDDED_ADVICE[found.limit]) || found.advice };
 }
 
-/** Whether the cause is a response of the servers that more machines would not change. */
-export function isRejection({ limit }: Diagnosis): boolean {
-  return limit === 'rate limit' || limit === 'quota' || limit === 'rejections';
+/**
+ * Names contention if it explains the miss, and otherwise returns `others`. A late driver holds its locks for longer,
+ * so it takes precedence unless the lock could never have kept up.
+ */
+export function withContention(
+  others: Diagnosis,
+  result: LoadResult,
+  miss: Miss,
+  seconds = result.timeline,
+): Diagnosis {
+  const found = contentionOf(result, miss);
+  if (found === undefined || (!found.isCertain && driverLimit(seconds, miss.tally.latency.p95Ms)))
+    return others;
+  return { limit: 'contention', evidence: found.evidence, advice: found.advice };
+}
+
+/** Whether the cause lies in the workload or its caller, so that more machines would not change it. */
+export function isOfLoad({ limit }: Diagnosis): boolean {
+  return limit === 'rate limit' || limit === 'quota' || limit === 'rejections' || limit === 'contention';
 }
 
 export function diagnosisText({ limit, evidence, advice }: Diagnosis): string {
   if (limit === 'rejections') return `ops were rejected: ${evidence}. ${advice}`;
+  if (limit === 'contention') return `the limit was contention for a lock: ${evidence}. ${advice}`;
   const start = limit === 'unknown' ? 'the limit is unknown' : `the limit was the ${limit}`;
   return `${limit === 'driver' ? 'inconclusive, ' : ''}${start}: ${evidence}. ${advice}`;
 }

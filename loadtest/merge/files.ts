@@ -25,6 +25,7 @@ export const resultSchema = z.object({
       ...fields('shares slack', counts),
       ...fields('followers cycleSeconds warmupSeconds inFlightMissing', z.number()),
       rateMax: z.number().optional(),
+      hottest: z.object(fields('acquiresPerOp holdMs roundTrips permits', z.number())).optional(),
     })
     .optional(),
   byOp: z.record(z.string(), latency),

@@ -4,6 +4,18 @@ import { sum } from './statistics.ts';
 /** Counts or shares by kind of op, such as `acquire`. */
 export type ByKind = Readonly<Record<string, number>>;
 
+/** The lock that the waiting acquires of a workload keep busiest. */
+export interface HotLock {
+  /** Its acquires for each op of the whole load. */
+  readonly acquiresPerOp: number;
+  /** The mean hold time of a grant, and the calls that follow the grant, including the release. */
+  readonly holdMs: number;
+  readonly roundTrips: number;
+  readonly permits: number;
+  /** The part of the mix that has declared its name, counted from 1. */
+  readonly part?: number;
+}
+
 export interface Demand {
   /** Each kind's share of the ops. */
   readonly shares: ByKind;
@@ -18,6 +30,13 @@ export interface Demand {
   readonly rateMax?: number | undefined;
   /** The ops of a closed loop that no client is left for. */
   readonly inFlightMissing: number;
+  /** Undefined if no acquire waits for its turn, and in the results of earlier versions. */
+  readonly hottest?: HotLock | undefined;
+}
+
+/** The most grants per second that the lock allows. */
+export function grantsPerSecond({ holdMs, roundTrips, permits }: HotLock, roundTripMs: number): number {
+  return (1000 * permits) / (holdMs + roundTrips * roundTripMs);
 }
 
 export function addCounts(parts: readonly ByKind[]): Record<string, number> {
@@ -29,6 +48,7 @@ export function addCounts(parts: readonly ByKind[]): Record<string, number> {
 
 /** The demand of drivers that share a load. */
 export function mergeDemands(all: readonly Demand[]): Demand {
+  const [{ hottest }] = all;
   return {
     shares: all[0].shares,
     slack: addCounts(all.map(({ slack }) => slack)),
@@ -37,5 +57,7 @@ export function mergeDemands(all: readonly Demand[]): Demand {
     warmupSeconds: Math.min(...all.map(({ warmupSeconds }) => warmupSeconds)),
     rateMax: all[0].rateMax && sum(all.map(({ rateMax = 0 }) => rateMax)),
     inFlightMissing: sum(all.map(({ inFlightMissing }) => inFlightMissing)),
+    // Each driver has its own names.
+    hottest: hottest && { ...hottest, acquiresPerOp: hottest.acquiresPerOp / all.length },
   };
 }

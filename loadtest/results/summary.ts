@@ -1,5 +1,7 @@
 /** The text that a load run prints at its end. */
+import { percent } from '../report/text.ts';
 import { errorsOf, hasErrorsBesidesOverload, isSafe, type LoadResult } from './result.ts';
+import type { Waits } from './waits.ts';
 
 const ms = (value: number): string => value.toFixed(2);
 const whole = (value: number): string => value.toFixed(0);
@@ -31,6 +33,19 @@ export function reportOf(result: LoadResult): string {
   lines.push(`driver's CPU: ${(result.cpuSeconds / result.seconds).toFixed(2)} cores`);
   if (!isSafe(result)) lines.push('NOT SAFE:', ...safety.examples.map((example) => `  ${example}`));
   return lines.join('\n');
+}
+
+/** Says what the latencies of the ops leave out. It stands beside a verdict. */
+export function waitsText(waits: Waits): string {
+  const { acquires, waited, gaveUp, grantP50Ms, grantP95Ms, grantP99Ms } = waits;
+  const [p50, p95, p99] = [grantP50Ms, grantP95Ms, grantP99Ms].map((value) =>
+    value === null ? 'never' : `${ms(value)} ms`,
+  );
+  return (
+    `${percent(waited / acquires)} of the acquires waited for a lock` +
+    `${gaveUp > 0 ? `, and ${percent(gaveUp / acquires)} gave up` : ''}; ` +
+    `from acquire to grant: P50 ${p50}, P95 ${p95}, P99 ${p99}`
+  );
 }
 
 /** Why the run counts as failed, if it does. */

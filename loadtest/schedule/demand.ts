@@ -2,8 +2,17 @@
 import { addCounts, type ByKind, type Demand } from '../results/demand.ts';
 import { sum } from '../results/statistics.ts';
 import { isForFrames, type LoadSettings } from '../settings.ts';
-import { cycleSecondsOf, hasSetup, holdSecondsOf, opsByStep, opsOf, type Part } from '../steps.ts';
+import {
+  cycleSecondsOf,
+  cyclesPerOp,
+  hasSetup,
+  holdSecondsOf,
+  opsByStep,
+  opsOf,
+  type Part,
+} from '../steps.ts';
 import type { Workload } from '../workload.ts';
+import { hottestOf } from './hottest.ts';
 
 /** Random hold times move ops across the ends of the measured time. The slack covers this many standard deviations. */
 const DEVIATIONS = 4;
@@ -36,6 +45,7 @@ export function demandOf(settings: LoadSettings, processes: number): Demand {
     warmupSeconds,
     rateMax: needed === 0 ? undefined : (isFast ? names : clients) / needed,
     inFlightMissing: Math.max(0, (inFlight ?? 0) - (isFast ? names * parts.length : clients)),
+    hottest: hottestOf(settings, processes),
   };
 }
 
@@ -47,12 +57,6 @@ export function slackOfOneOp(workload: Workload): number {
 /** A period has up to one arrival more or less than its rate gives, and a mix can be one more off in each part. */
 function cyclesOfSlack({ parts }: Workload): number {
   return parts.length === 1 ? 1 : 2;
-}
-
-/** By part: how many of its cycles begin for each op of the workload. */
-function cyclesPerOp({ parts }: Workload): number[] {
-  const weights = sum(parts.map(({ weight }) => weight));
-  return parts.map((part) => part.weight / weights / opsOf(part));
 }
 
 function opsByKind(part: Part, cycles: number): ByKind {

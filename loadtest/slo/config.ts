@@ -20,10 +20,14 @@ const targetsShape = {
   achieved: part.optional(),
   /** Maximum share of the ops of the measured time that fail, are lost or get no response. */
   errorRate: part.optional(),
-  /** Maximum latencies, in ms from the intended send time. */
+  /** Maximum latencies, in ms from the intended send time, of the ops that wait for no other client. */
   p50Ms: positive.optional(),
   p95Ms: positive.optional(),
   p99Ms: positive.optional(),
+  /** Maximum time from acquire to grant in ms, including the time in the lock's queue. */
+  grantP50Ms: positive.optional(),
+  grantP95Ms: positive.optional(),
+  grantP99Ms: positive.optional(),
   /** Maximum time from the release of a lock with waiters to the next grant, in ms. */
   handOffP50Ms: positive.optional(),
   handOffP95Ms: positive.optional(),

@@ -1,9 +1,10 @@
 /** Collects the evidence of a profile's runs, and has verdict/decide.ts judge it. Pure. */
-import { diagnose, type Diagnosis, isRejection } from '../diagnosis/limit.ts';
+import { diagnose, type Diagnosis, isOfLoad, withContention } from '../diagnosis/limit.ts';
 import { digits, percent } from '../report/text.ts';
 import { errorsOf, type Latency, mergeLatencies } from '../results/result.ts';
 import { median, sum } from '../results/statistics.ts';
 import type { Tally } from '../results/tally.ts';
+import { GRANT_TARGETS, type Waits, waitsOf } from '../results/waits.ts';
 import {
   achievedShareOf,
   type Check,
@@ -32,6 +33,8 @@ export interface Verdict {
   readonly byRun: readonly RunFigures[];
   readonly outliers: readonly string[];
   readonly checks: readonly Check[];
+  /** Set if the workload waits for locks, or a target is about grants. */
+  readonly waits?: Waits;
   /** Descriptions of the runs that died, including ceiling runs. */
   readonly died: readonly string[];
   /** Errors among the ops that were due in the measured time, over all runs. */
@@ -47,7 +50,7 @@ export interface Verdict {
   readonly saturation?: Saturation;
   /** The median share of steal time. Set if a target was missed while it was notable. */
   readonly steal?: number;
-  /** Set if a running cluster missed a target, or if rejections were the cause. */
+  /** Set if a running cluster missed a target, or if rejections or contention were the cause. */
   readonly diagnosis?: Diagnosis;
   /** The runs say nothing about the objective: `reasons` has the cause, or else the driver was the limit. */
   readonly inconclusive?: true;
@@ -80,11 +83,12 @@ export function judge(found: ProfileRuns, cores = Infinity, setting: Setting = {
     ...ceilings.flatMap((run) => (isMeasured(run) ? [] : [`ceiling of run ${run.run}: ${run.failure}`])),
   ];
   const unsafe = sum(measured.map(({ result }) => result.safety.twoHolders + result.safety.fallingFences));
+  const waits = waitsOf(measured.map(({ result }) => result));
   const isIncomplete = !skipped && measured.length < Math.max(planned, runs.length);
   const { status, reasons, figures, checks, errors, errorRate, diagnosis } = decide({
     tallies,
     targets: skipped ? {} : profile.targets,
-    others: othersOf(measured, ceiling),
+    others: othersOf(measured, ceiling, waits),
     isBroken: unsafe > 0 || (died.length > 0 && !isRunningCluster),
     gaps:
       isIncomplete && (isRunningCluster || died.length === 0)
@@ -93,7 +97,7 @@ export function judge(found: ProfileRuns, cores = Infinity, setting: Setting = {
     diagnose: (missed) => diagnosisOf(measured, tallies, missed, profile),
   });
   const isSlow =
-    reasons.length === 0 && checks.some(({ met }) => !met) && !(diagnosis && isRejection(diagnosis));
+    reasons.length === 0 && checks.some(({ met }) => !met) && !(diagnosis && isOfLoad(diagnosis));
   const saturation = isSlow ? saturationOf(measured, profile.rate, cores) : undefined;
   const steal = median(measured.map((run) => run.steal ?? 0));
   const byRun = tallies.map((tally) => ({
@@ -111,12 +115,17 @@ export function judge(found: ProfileRuns, cores = Infinity, setting: Setting = {
       runs.length > 0 &&
       died.length + unsafe === 0 &&
       measured.every(({ result }) => errorsOf(result) === result.unsent),
+    ...(waits && (waits.canWait || checks.some(isOfGrants)) && { waits }),
     ...(saturation && { saturation }),
     ...(isSlow && steal >= NOTABLE_STEAL && { steal }),
     ...(diagnosis && { diagnosis }),
     ...(status === 'inconclusive' && !skipped && { inconclusive: true }),
     ...(skipped && { skipped }),
   };
+}
+
+export function isOfGrants({ target }: Check): boolean {
+  return Object.hasOwn(GRANT_TARGETS, target);
 }
 
 function tallyOfRun({ run, result }: Measurement, { rate, seconds }: Profile): Tally & { run: number } {
@@ -131,20 +140,24 @@ function diagnosisOf(
   { targets }: Profile,
 ): Diagnosis | undefined {
   const has = (name: string): boolean => missed.some(({ target }) => target === name);
-  const badness = tallies.map((tally) =>
-    has('errorRate') ? tally.errors : has('achieved') ? -achievedShareOf([tally]) || 0 : tally.latency.p95Ms,
-  );
-  const run = runs[badness.indexOf(Math.max(...badness))];
+  const badness = tallies.map((tally, i) => {
+    if (has('errorRate')) return tally.errors;
+    if (has('achieved')) return -achievedShareOf([tally]) || 0;
+    return (missed.every(isOfGrants) && waitsOf([runs[i].result])?.waitedSeconds) || tally.latency.p95Ms;
+  });
+  const worst = badness.indexOf(Math.max(...badness));
+  const run = runs[worst];
   if (run === undefined) return undefined;
   const bounds = missed.flatMap(({ target, bound }) =>
     target.endsWith('Ms') && target !== 'auditLagMs' ? bound : [],
   );
-  const diagnosis = diagnose(
+  const others = diagnose(
     run.result,
     bounds.length > 0 ? Math.min(...bounds) : (targets.p95Ms ?? targets.p99Ms),
   );
+  const diagnosis = withContention(others, run.result, { missed, tally: tallies[worst] });
   // For servers that share their machine with the load, `saturationOf` sees all the cores.
-  return run.footprint === undefined || isRejection(diagnosis) ? diagnosis : undefined;
+  return run.footprint === undefined || isOfLoad(diagnosis) ? diagnosis : undefined;
 }
 
 function outliersOf(runs: readonly RunFigures[]): string[] {
@@ -165,7 +178,11 @@ function outliersOf(runs: readonly RunFigures[]): string[] {
   });
 }
 
-function othersOf(runs: readonly Measurement[], ceiling: Figures | undefined): Measured {
+function othersOf(
+  runs: readonly Measurement[],
+  ceiling: Figures | undefined,
+  waits: Waits | undefined,
+): Measured {
   const ofOps = (...labels: string[]): Latency | undefined =>
     pooled(runs.flatMap(({ result }) => labels.flatMap((label) => result.byOp[label] ?? [])));
   const all = pooled(runs.map(({ result }) => result.latency));
@@ -175,6 +192,9 @@ function othersOf(runs: readonly Measurement[], ceiling: Figures | undefined): M
   const strong = ofOps('get, other owner') ?? ofOps('get');
   const lags = runs.flatMap(({ auditLagMs }) => auditLagMs ?? []);
   return {
+    grantP50Ms: waits?.grantP50Ms ?? undefined,
+    grantP95Ms: waits?.grantP95Ms ?? undefined,
+    grantP99Ms: waits?.grantP99Ms ?? undefined,
     handOffP50Ms: handOff?.p50Ms,
     handOffP95Ms: handOff?.p95Ms,
     overCeilingP50Ms: all && ceiling && all.p50Ms - ceiling.p50Ms,

@@ -12,6 +12,7 @@ import { type Counters, isMeasured, type Footprint, type Measurement, type Profi
 import {
   failureText,
   HEAD,
+  measuredText,
   missedHeading,
   missedText,
   ms,
@@ -20,8 +21,8 @@ import {
   targetName,
   targetText,
   timeText,
-  valueText,
   verdictText,
+  waitsNotes,
 } from './words.ts';
 import { type Section, type Table, tableHtml, writeReport } from '../report/report.ts';
 import { median, sum } from '../results/statistics.ts';
@@ -104,6 +105,7 @@ function verdictTables({ profiles, verdicts, isQuick }: Outcome): Table[] {
   const outliers = verdicts.flatMap(({ profile, outliers }) => outliers.map((text) => [profile, text]));
   const tables: Table[] = [
     [['profile', missedHeading(verdicts, isQuick).toLowerCase()], ...missed],
+    [['profile', 'waits'], ...verdicts.flatMap((one) => waitsNotes(one).map((text) => [one.profile, text]))],
     [['profile', 'unusual runs'], ...outliers],
   ];
   return [[head, ...rows], ...tables.filter(({ length }) => length > 1)];
@@ -119,7 +121,7 @@ function profileSection(found: ProfileRuns, verdict: Verdict, isQuick: boolean, 
   if (skipped) return { heading: `${profile.name}: skipped`, about: `It was skipped, because ${skipped}.` };
   const checks = verdict.checks.map(({ target, bound, measured, met }): Cell[] => [
     targetName(target),
-    valueText(target, measured),
+    measuredText({ target, bound, measured, met }, verdict.waits),
     targetText({ target, bound }),
     isQuick || verdict.inconclusive
       ? { text: 'not judged', tone: 'quiet' }

@@ -3,10 +3,11 @@ import { membersText } from './members.ts';
 import type { Saturation } from './cores.ts';
 import type { Outcome } from './outcome.ts';
 import type { TargetName } from './config.ts';
-import type { Verdict } from './judge.ts';
+import { isOfGrants, type Verdict } from './judge.ts';
 import { type Check, type Figures, isLeast } from '../verdict/decide.ts';
 import { aligned, percent, whole } from '../report/text.ts';
 import { diagnosisText } from '../diagnosis/limit.ts';
+import { waitsText } from '../results/summary.ts';
 
 const NAMES: Readonly<Record<TargetName, string>> = {
   achieved: 'achieved',
@@ -14,6 +15,9 @@ const NAMES: Readonly<Record<TargetName, string>> = {
   p50Ms: 'P50',
   p95Ms: 'P95',
   p99Ms: 'P99',
+  grantP50Ms: 'P50 from acquire to grant',
+  grantP95Ms: 'P95 from acquire to grant',
+  grantP99Ms: 'P99 from acquire to grant',
   handOffP50Ms: 'hand-off P50',
   handOffP95Ms: 'hand-off P95',
   overCeilingP50Ms: 'P50 over the ceiling',
@@ -25,6 +29,19 @@ const NAMES: Readonly<Record<TargetName, string>> = {
 
 export function targetName(target: TargetName): string {
   return NAMES[target];
+}
+
+/** A percentile of the grants has no value if too many acquires gave up. */
+export function measuredText(check: Check, waits: Verdict['waits']): string {
+  const isNever = waits && isOfGrants(check) && check.measured === undefined;
+  return isNever ? 'never granted' : valueText(check.target, check.measured);
+}
+
+/** Says what the first row of a profile leaves out, if any acquire waited. */
+export function waitsNotes({ waits, checks }: Verdict): string[] {
+  if (!waits?.waited) return [];
+  const hint = checks.some(isOfGrants) ? '' : '. No target covers these waits; to judge them, set grantP95Ms';
+  return [waitsText(waits) + hint];
 }
 
 /** "2.34 ms", "99.8 %". */
@@ -48,6 +65,7 @@ export function targetText({ target, bound }: Pick<Check, 'target' | 'bound'>): 
 /** Says why a profile was not met: each missed target with its measured value, or why none can be judged. */
 export function missedText({
   checks,
+  waits,
   died,
   unsafe,
   reasons,
@@ -63,7 +81,7 @@ export function missedText({
     ...died.map((how) => `died: ${how}`),
     ...checks
       .filter((check) => !check.met && reasons.length === 0)
-      .map((check) => `${targetText(check)} (${valueText(check.target, check.measured)})`),
+      .map((check) => `${targetText(check)} (${measuredText(check, waits)})`),
     ...(diagnosis === undefined ? [] : [diagnosisText(diagnosis)]),
     ...(saturation === undefined ? [] : [saturationText(saturation)]),
     ...(steal === undefined ? [] : [`the host withheld ${percent(steal)} of the CPU time (steal)`]),
@@ -110,6 +128,7 @@ export function tableText(verdicts: readonly Verdict[], isQuick: boolean): strin
     ...verdicts.flatMap(({ profile, skipped }) =>
       skipped ? `\n${profile} was skipped, because ${skipped}.` : [],
     ),
+    ...verdicts.flatMap((verdict) => waitsNotes(verdict).map((text) => `\n${verdict.profile}: ${text}.`)),
     ...verdicts.flatMap(({ profile, outliers }) => outliers.map((text) => `\n${profile}: ${text}.`)),
     ...(missed.length === 0
       ? []
@@ -130,7 +149,7 @@ function runRowsOf({ byRun }: Verdict): string[][] {
  * The rows of a profile: a label, offered, achieved, P50, P95 and P99. The first row stands beside the verdict,
  * so if only cached reads have a latency target, it shows their latency.
  */
-export function rowsOf({ profile, figures, ceiling, checks, errors }: Verdict): string[][] {
+export function rowsOf({ profile, figures, ceiling, checks, errors, waits }: Verdict): string[][] {
   const measured = new Map(checks.map((check) => [check.target, check.measured]));
   const has = (...targets: TargetName[]): boolean => targets.some((target) => measured.has(target));
   const cell = (target: TargetName): string => {
@@ -144,6 +163,10 @@ export function rowsOf({ profile, figures, ceiling, checks, errors }: Verdict): 
   if (has('cachedP50Ms')) {
     if (has('p50Ms', 'p95Ms', 'p99Ms')) rows.push(['cached reads', '', '', ...ofCached]);
     else rows[0] = [`${profile} (cached reads)`, ...rates, ...ofCached];
+  }
+  if (waits) {
+    const times = [waits.grantP50Ms, waits.grantP95Ms, waits.grantP99Ms];
+    rows.push(['acquire to grant', '', '', ...times.map((time) => (time === null ? 'never' : ms(time)))]);
   }
   if (has('cacheHits')) rows.push(['cache hits', '', cell('cacheHits'), '', '', '']);
   if (has('strongOverCached'))

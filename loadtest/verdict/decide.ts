@@ -7,7 +7,7 @@
  *   a target was missed                                  missed, or inconclusive if the driver was the limit
  *   otherwise                                            met
  */
-import { type Diagnosis, isRejection } from '../diagnosis/limit.ts';
+import { type Diagnosis, isOfLoad } from '../diagnosis/limit.ts';
 import { percent, whole } from '../report/text.ts';
 import { type Latency, mergeLatencies } from '../results/latency.ts';
 import { sum } from '../results/statistics.ts';
@@ -85,8 +85,8 @@ export function decide({ tallies, targets, others, isBroken, gaps = [], diagnose
       reasons.push(`${percent(errorRate)} of the ops failed, and no target says how many may`);
   }
   const found = missed.length > 0 ? diagnose?.(missed) : undefined;
-  // Another load has other limits, but its rejections are still worth knowing.
-  const diagnosis = found && (reasons.length === 0 || isRejection(found)) ? found : undefined;
+  // Another load has other limits, but its rejections and hot locks are still worth knowing.
+  const diagnosis = found && (reasons.length === 0 || isOfLoad(found)) ? found : undefined;
   const isUnclear = reasons.length > 0 || diagnosis?.limit === 'driver';
   return {
     status: isBroken ? 'missed' : isUnclear ? 'inconclusive' : missed.length > 0 ? 'missed' : 'met',

@@ -1,5 +1,5 @@
 /** The verdict on a run of `holdfast load`, or on the merged runs of several drivers. Pure. */
-import { diagnose } from '../diagnosis/limit.ts';
+import { diagnose, withContention } from '../diagnosis/limit.ts';
 import type { DriverResult } from '../merge/loads.ts';
 import { isSafe } from '../results/result.ts';
 import { stepTargetsOf } from '../schedule/knee.ts';
@@ -15,13 +15,15 @@ export function judgeLoad(result: DriverResult): Decision {
   const stop = `the load stopped after ${Number(shortestSeconds.toFixed(1))} of ${Number(plannedSeconds.toFixed(1))} s`;
   // A result has its duration in whole milliseconds.
   const gaps = shortestSeconds < plannedSeconds - 0.002 ? [stop] : [];
-  if (steps === undefined)
+  if (steps === undefined) {
+    const tally = tallyOf(result, stretches.length === 0 ? undefined : opsUntil(stretches, seconds));
     return decide({
-      tallies: [tallyOf(result, stretches.length === 0 ? undefined : opsUntil(stretches, seconds))],
+      tallies: [tally],
       targets: { ...stepTargetsOf(limits), errorRate: 0 },
       ...{ isBroken, gaps },
-      diagnose: () => diagnose(result, limits.p95Ms),
+      diagnose: (missed) => withContention(diagnose(result, limits.p95Ms), result, { missed, tally }),
     });
+  }
   const last = steps.at(-1);
   const to = secondsOf(stretches.slice(0, steps.length));
   const judged = timeline.filter(
@@ -33,6 +35,9 @@ export function judgeLoad(result: DriverResult): Decision {
     isBroken,
     // The profile itself stops at a step that was not sustained.
     gaps: last?.held === false ? [] : gaps,
-    diagnose: () => diagnose(result, limits.p95Ms, judged, last?.p95Ms),
+    diagnose: (missed) => {
+      const found = diagnose(result, limits.p95Ms, judged, last?.p95Ms);
+      return last ? withContention(found, result, { missed, tally: last.tally }, judged) : found;
+    },
   });
 }

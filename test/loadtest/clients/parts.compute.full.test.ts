@@ -6,7 +6,7 @@ import { Due } from '../../../loadtest/clients/due.ts';
 import { HandOffs } from '../../../loadtest/clients/hand-offs.ts';
 import { Labels } from '../../../loadtest/clients/labels.ts';
 import { Picker } from '../../../loadtest/clients/picker.ts';
-import { Zipf } from '../../../loadtest/clients/popularity.ts';
+import { Zipf } from '../../../loadtest/zipf.ts';
 import { Recorder } from '../../../loadtest/results/recorder.ts';
 import { readWorkload } from '../../../loadtest/workload.ts';
 
@@ -33,7 +33,7 @@ test('items leave the heap in order of their due time', () => {
 });
 
 test('names follow the Zipf distribution', () => {
-  const zipf = new Zipf(100, 1);
+  const zipf = new Zipf(100, { zipf: 1 });
   const counts = new Array<number>(100).fill(0);
   const draws = 100_000;
   for (let i = 0; i < draws; i++) counts[zipf.pick((i + 0.5) / draws)]++;
@@ -43,22 +43,22 @@ test('names follow the Zipf distribution', () => {
 });
 
 test('an exponent of 0 gives a uniform distribution', () => {
-  const zipf = new Zipf(4, 0);
+  const zipf = new Zipf(4, { zipf: 0 });
   expect([0, 0.249, 0.251, 0.5, 0.999].map((random) => zipf.pick(random))).toEqual([0, 0, 1, 2, 3]);
 });
 
 test('clients with private names never request the same name', () => {
   const [part] = readWorkload('sessions').parts;
-  const picker = new Picker('own', 60, 3);
-  const clients = [0, 1, 2].map((i) => new Client(i, 0, picker.firstNameOf(i), part));
+  const picker = new Picker({ popularity: 'own', first: 0, count: 60 }, 3);
+  const clients = [0, 1, 2].map((i) => new Client(i, 0, part));
   const names = clients.flatMap((client) => picker.pick(client, 20));
   expect(new Set(names).size).toBe(60);
 });
 
 test('a client does not request a name that it holds, and gives up after a few tries', () => {
   const [part] = readWorkload('hot-names').parts;
-  const picker = new Picker('uniform', 3, 1);
-  const client = new Client(0, 0, 0, part);
+  const picker = new Picker({ popularity: 'uniform', first: 0, count: 3 }, 1);
+  const client = new Client(0, 0, part);
   client.held.set(1, { number: 1, name: 2, token: newToken() });
   expect(picker.pick(client, 2).sort((a, b) => a - b)).toEqual([0, 1]);
   expect(picker.pick(client, 3)).toHaveLength(2);
@@ -89,7 +89,8 @@ test('a hand-off is measured from the release to the grant of a client that was 
 
 test('waiting acquires have their own latency label', () => {
   const waiters = new Labels(readWorkload('waiters'));
-  expect(waiters.labels).toEqual(['acquire', 'release', 'acquire, waited']);
+  expect(waiters.labels).toEqual(['acquire', 'release', 'acquire, waited', 'acquire, gave up']);
+  expect(waiters.of('acquire', false, true)).toBe(3);
   expect(waiters.of('acquire', true, false)).toBe(0);
   expect(waiters.of('acquire', true, true)).toBe(2);
   expect(waiters.of('release', true, false)).toBe(1);

@@ -1,14 +1,28 @@
+import type { Popularity } from './steps.ts';
+
+type Shared = Exclude<Popularity, 'own'>;
+
+function weightOf(index: number, popularity: Shared): number {
+  return popularity === 'uniform' ? 1 : (index + 1) ** -popularity.zipf;
+}
+
+/** The share of the picks that go to the most popular of `count` names. */
+export function topShareOf(count: number, popularity: Shared): number {
+  let sum = 0;
+  for (let i = 0; i < count; i++) sum += weightOf(i, popularity);
+  return 1 / sum;
+}
+
 /** A Zipf distribution over `count` names: the n-th is picked 1 / n^exponent as often as the first. */
 export class Zipf {
   /** The cumulative probability up to each name. */
   private readonly upTo: Float64Array;
 
-  /** @param exponent 0 gives a uniform distribution */
-  constructor(count: number, exponent: number) {
+  constructor(count: number, popularity: Shared) {
     this.upTo = new Float64Array(count);
     let sum = 0;
     for (let i = 0; i < count; i++) {
-      sum += (i + 1) ** -exponent;
+      sum += weightOf(i, popularity);
       this.upTo[i] = sum;
     }
     for (let i = 0; i < count; i++) this.upTo[i] /= sum;
