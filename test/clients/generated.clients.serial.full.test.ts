@@ -3,13 +3,14 @@ import { once } from 'node:events';
 import { cp, readFile, writeFile } from 'node:fs/promises';
 import { createServer, request } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { join } from 'node:path';
+import { delimiter, dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { cacheFolder } from '../../src/cli/dev/programs/provide.ts';
 import { until } from '../../harness/patience.ts';
 import { type HoldfastServer, ROOT, startHoldfast } from '../../harness/servers/holdfast.ts';
 import {
   GENERATOR_VERSION,
+  provideDotnet,
   provideOpenApiGenerator,
   providePhp,
   provideRuby,
@@ -35,8 +36,8 @@ const NAMES = [
 interface Language {
   readonly generator: string;
   readonly provide: () => Promise<void>;
-  /** Its program in generated/, and where that goes in the generated folder. */
-  readonly program: readonly [from: string, to: string];
+  /** Its files in generated/, and where they go in the generated folder. */
+  readonly files: Readonly<Record<string, string>>;
   readonly build?: readonly string[];
   readonly command: readonly string[];
   readonly writesSpaceAsPlus: boolean;
@@ -47,21 +48,21 @@ const LANGUAGES: readonly Language[] = [
   {
     generator: 'ruby',
     provide: provideRuby,
-    program: ['check.rb', 'check.rb'],
+    files: { 'check.rb': 'check.rb' },
     command: ['ruby', '-Ilib', 'check.rb'],
     writesSpaceAsPlus: true,
   },
   {
     generator: 'php',
     provide: providePhp,
-    program: ['check.php', 'check.php'],
+    files: { 'check.php': 'check.php' },
     command: ['php', 'check.php'],
     writesSpaceAsPlus: false,
   },
   {
     generator: 'rust',
     provide: provideRust,
-    program: ['check.rs', 'src/bin/check.rs'],
+    files: { 'check.rs': 'src/bin/check.rs' },
     // Without TLS, the build needs no OpenSSL.
     build: [
       'cargo',
@@ -76,10 +77,33 @@ const LANGUAGES: readonly Language[] = [
     command: [join(CARGO_TARGET, 'debug/check')],
     writesSpaceAsPlus: true,
   },
+  {
+    generator: 'csharp',
+    provide: async () =>
+      void (ENV['PATH'] = dirname(await provideDotnet()) + delimiter + process.env['PATH']),
+    files: { 'check.cs': 'check.cs', 'check.csproj': 'check.csproj' },
+    build: [
+      'dotnet',
+      'build',
+      'check.csproj',
+      '--disable-build-servers',
+      '--verbosity',
+      'quiet',
+      '--output',
+      'out',
+    ],
+    command: ['dotnet', 'out/check.dll'],
+    writesSpaceAsPlus: false,
+  },
 ];
 
 const folder = useFolder();
-const ENV = { LC_ALL: 'C.UTF-8' };
+const ENV: Record<string, string> = {
+  LC_ALL: 'C.UTF-8',
+  DOTNET_CLI_HOME: folder,
+  DOTNET_CLI_TELEMETRY_OPTOUT: '1',
+  DOTNET_CLI_WORKLOAD_UPDATE_NOTIFY_DISABLE: '1',
+};
 let server: HoldfastServer;
 let http: HttpClient;
 
@@ -92,14 +116,15 @@ afterAll(() => server?.stop());
 
 const stateOf = async (name: string) => (await http.get(name)).body;
 
-async function generate({ generator, provide, program, build }: Language): Promise<string> {
+async function generate({ generator, provide, files, build }: Language): Promise<string> {
   await provide();
   const printed = new RegExp(`^java -jar \\S+-${GENERATOR_VERSION}.jar (generate .*-g ${generator} .*)`, 'm');
   const args = printed.exec(GUIDE)![1].split(' ');
   await run(folder, [...QUICK_JAVA, '-jar', await provideOpenApiGenerator(), ...args]);
   const output = join(folder, args[args.indexOf('-o') + 1]);
-  await cp(join(import.meta.dirname, 'generated', program[0]), join(output, program[1]));
-  if (build !== undefined) await run(output, build);
+  for (const [from, to] of Object.entries(files))
+    await cp(join(import.meta.dirname, 'generated', from), join(output, to));
+  if (build !== undefined) await run(output, build, ENV);
   return output;
 }
 

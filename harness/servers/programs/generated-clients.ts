@@ -3,6 +3,7 @@ import { mustRun, works } from '../../../src/cli/dev/programs/provide.ts';
 import { provide } from '../../../src/cli/dev/programs/provisioner.ts';
 import { cached, requireJava, requireTool } from '../../../src/cli/dev/programs/sources.ts';
 import { aptInstall, installJavaInCi } from './apt.ts';
+import { condaForge } from './sources.ts';
 
 export const GENERATOR_VERSION = '7.27.0';
 
@@ -37,4 +38,10 @@ export function providePhp(): Promise<void> {
 
 export function provideRust(): Promise<void> {
   return requireTool('cargo', '--version');
+}
+
+/** Returns the path of `dotnet`, which comes with the SDK and ASP.NET Core. */
+export async function provideDotnet(): Promise<string> {
+  const source = condaForge('dotnet', '10.0.100', '../lib/dotnet/dotnet');
+  return (await provide({ title: '.NET', sources: [source] })).path;
 }

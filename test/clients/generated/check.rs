@@ -6,7 +6,7 @@ use std::{env, fmt::Debug, fs::File, io::Read};
 fn code_of<E: Debug>(error: Error<E>) -> String {
     let Error::ResponseError(response) = error else { panic!("{error:?}") };
     let problem: Problem = serde_json::from_str(&response.content).unwrap();
-    serde_json::to_value(problem.code).unwrap().as_str().unwrap().to_owned()
+    problem.code
 }
 
 fn new_token() -> String {
@@ -18,9 +18,9 @@ fn new_token() -> String {
 fn use_lock(config: &Configuration, name: &str) {
     let token = new_token();
     let request = AcquireRequest::new(name.into(), token.clone());
-    println!("try {}", code_of(api::acquire(config, request.clone()).unwrap_err()));
+    println!("try {}", code_of(api::acquire(config, request.clone(), None).unwrap_err()));
     let metadata = Some([("n".into(), 1.into())].into());
-    let claim = api::acquire(config, AcquireRequest { wait_ms: Some(60_000), metadata, ..request }).unwrap();
+    let claim = api::acquire(config, AcquireRequest { wait_ms: Some(60_000), metadata, ..request }, None).unwrap();
     println!("wait {} {}", claim.fencing_token, claim.name);
     let renewed = api::renew(config, RenewRequest::new(name.into(), token.clone())).unwrap();
     println!("renew {}", renewed.fencing_token);
@@ -50,7 +50,7 @@ fn use_lock(config: &Configuration, name: &str) {
 fn run_once(config: &Configuration, name: &str) -> String {
     let token = new_token();
     let request = AcquireRequest { firing: Some(name.into()), ..AcquireRequest::new(name.into(), token.clone()) };
-    if let Err(error) = api::acquire(config, request) {
+    if let Err(error) = api::acquire(config, request, None) {
         return code_of(error);
     }
     let outcome = Some(Outcome::Succeeded);
@@ -66,7 +66,7 @@ fn main() {
         println!("attempts {}", api::list_jobs(config, Some(&name), None, None).unwrap().jobs[0].last.attempts);
     }
 
-    let token = api::acquire_lock(config, "plain", AcquireBody::new(), None).unwrap().lock_token;
+    let token = api::acquire_lock(config, "plain", AcquireBody::new(), None, None).unwrap().lock_token;
     api::renew_lock(config, &token, "plain", RenewBody::new()).unwrap();
     api::release_lock(config, "plain", Some(&token), None, None, None, None).unwrap();
     println!("done");
