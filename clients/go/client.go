@@ -139,9 +139,6 @@ func (c *Client) linked() {
 	now := time.Now()
 	for _, lock := range c.held {
 		lock.renewAt(now)
-		if lock.members != nil {
-			lock.members.relinked()
-		}
 	}
 }
 

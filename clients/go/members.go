@@ -13,7 +13,7 @@ const allForced = 0
 // members are the held locks of a session. Once a keep-alive has renewed a lock, it has the session's
 // deadline, so later keep-alives and ticks don't visit it.
 type members struct {
-	all    map[*Lock]bool // true if its events go to an earlier socket
+	all    map[*Lock]bool
 	recent map[*Lock]bool // those that still have a deadline of their own
 
 	// The fencing tokens that the last keep-alive has listed as forced out. Other locks may have the same.
@@ -31,7 +31,7 @@ func newMembers(c *Client) *members {
 }
 
 func (m *members) add(l *Lock) {
-	m.all[l], m.recent[l] = false, true
+	m.all[l], m.recent[l] = true, true
 	// The response to an acquire may come after the keep-alive that lists its lock.
 	if m.forced[l.fencingToken] || m.forced[allForced] {
 		m.suspect(l)
@@ -55,12 +55,6 @@ func (m *members) end(reason string) {
 	}
 }
 
-func (m *members) relinked() {
-	for l := range m.all {
-		m.all[l] = true
-	}
-}
-
 func (m *members) keptAlive(sentAt, now time.Time) {
 	// A map never shrinks, and a loop over it takes as long as when it was full.
 	recent := m.recent
@@ -79,15 +73,15 @@ func (m *members) keptAlive(sentAt, now time.Time) {
 	}
 }
 
-// checkForced takes the list of a keep-alive. It is nil until the service's upgrade is final.
+// checkForced takes the list of a keep-alive.
 func (m *members) checkForced(listed []uint64) {
 	m.forced = map[uint64]bool{}
 	for _, token := range listed {
 		m.forced[token] = true
 	}
-	if listed == nil || len(listed) > 0 {
-		for l, isUnwatched := range m.all {
-			if m.forced[l.fencingToken] || m.forced[allForced] || (listed == nil && isUnwatched) {
+	if len(listed) > 0 {
+		for l := range m.all {
+			if m.forced[l.fencingToken] || m.forced[allForced] {
 				m.suspect(l)
 			}
 		}

@@ -54,25 +54,22 @@ test.each(Object.entries(TRANSPORTS))(
   },
 );
 
-test.each([[[0]], [undefined]])(
-  'after the list %j, all locks are verified, also if requests fail',
-  async (forced) => {
-    const stage = new Stage({});
-    const locks = await holdInSession(stage, 2.5 * VERIFIES_MAX);
-    const handle = stage.service.handle.bind(stage.service);
-    const tries = new Map<string, number>();
-    let lists = 0;
-    stage.service.handle = (request, respond) => {
-      const { op, name } = request;
-      if (op === Kind.sessionRenew)
-        return handle(request, (response) =>
-          respond(lists++ > 0 ? response : Object.assign(response, { forced })),
-        );
-      tries.set(name, (tries.get(name) ?? 0) + 1);
-      return tries.get(name) === 1 ? respond({ status: 500, code: 'internal' }) : handle(request, respond);
-    };
-    stage.machine.reset();
-    await stage.pass(TTL_MS);
-    expect(locks.map(({ name }) => tries.get(name))).toEqual(locks.map(() => 2));
-  },
-);
+test('after the list [0], all locks are verified, also if requests fail', async () => {
+  const stage = new Stage({});
+  const locks = await holdInSession(stage, 2.5 * VERIFIES_MAX);
+  const handle = stage.service.handle.bind(stage.service);
+  const tries = new Map<string, number>();
+  let lists = 0;
+  stage.service.handle = (request, respond) => {
+    const { op, name } = request;
+    if (op === Kind.sessionRenew)
+      return handle(request, (response) =>
+        respond(lists++ > 0 ? response : Object.assign(response, { forced: [0] })),
+      );
+    tries.set(name, (tries.get(name) ?? 0) + 1);
+    return tries.get(name) === 1 ? respond({ status: 500, code: 'internal' }) : handle(request, respond);
+  };
+  stage.machine.reset();
+  await stage.pass(TTL_MS);
+  expect(locks.map(({ name }) => tries.get(name))).toEqual(locks.map(() => 2));
+});

@@ -252,8 +252,7 @@ def test_a_keep_alive_extends_only_earlier_grants(client: Holdfast, service: Ser
     keep_alive = service.next("session.keepalive")
     later = session.acquire("later")
     keep_alive.grant(200, expiresInMs=600_000)
-    verify = service.next("verify")
-    assert verify["name"] == "earlier"
+    until(lambda: earlier.remaining() > 30)
     assert later.remaining() < 30 < earlier.remaining()
 
 

@@ -46,8 +46,6 @@ export class Keeper implements ConnectionEvents {
   readonly contended = new Contended();
   readonly longQueues: LongQueues;
   readonly pendingTtls = new PendingTtls((token) => this.byToken.get(token).length > 0);
-  /** Whether the transport delivers events. */
-  hasEvents = false;
   closing: Closing | undefined;
   /** The released claims whose keep or outcome has no response yet. Nothing makes up for its failure. */
   readonly recording = new Set<Closable>();
@@ -116,8 +114,7 @@ export class Keeper implements ConnectionEvents {
     return this.byToken.all().map(({ name }) => name);
   }
 
-  linked(link: Link, carries?: (name: string) => boolean): void {
-    this.hasEvents = !link.lacksEvents;
+  linked(_link: Link, carries?: (name: string) => boolean): void {
     for (const claim of this.byToken.all()) if (carries?.(claim.name) ?? true) claim.linked();
   }
 

@@ -17,8 +17,6 @@ export class SessionClaim extends RenewingClaim {
   readonly members = new Set<BoundClaim>();
   /** The members that no keep-alive has renewed yet, with the times of their grants. */
   readonly recent = new Map<BoundClaim, number>();
-  /** The members whose events this connection does not get. */
-  readonly unsubscribed = new Set<BoundClaim>();
   /** The open acquires that had to wait in the client. */
   readonly deferred = new Set<Call>();
   /** The fencing tokens that the last keep-alive reported as forced out. 0 stands for all. */
@@ -56,8 +54,6 @@ export class SessionClaim extends RenewingClaim {
       member.trustUntil(Infinity);
     }
     this.#forced = new Set(response.forced);
-    // Until its upgrade is final, the service keeps no list.
-    for (const member of response.forced ? [] : this.unsubscribed) this.#suspects.add(member);
     for (const member of this.#postponed) this.#suspects.add(member);
     this.#postponed.clear();
     if (this.#forced.size > 0) for (const member of this.members) this.verifyIfListed(member);
@@ -103,7 +99,6 @@ export class BoundClaim extends Claim {
     this.needsNoRelease = call.params.lockDelayMs === 0;
     session.members.add(this);
     session.recent.set(this, receivedAt);
-    if (!this.keeper.hasEvents) session.unsubscribed.add(this);
     this.trustUntil(deadlineOf(call.sentAt, waitedMs, expiresInMs));
     // The keep-alive that lists this lock may have overtaken its grant.
     session.verifyIfListed(this);
@@ -121,10 +116,8 @@ export class BoundClaim extends Claim {
     if (this.renewer.deadline - now <= GRID * this.renewer.trustedTtlMs) this.renewer.lose('expired');
   }
 
-  /** A keep-alive does not subscribe a new connection to the members' events. */
-  linked(): void {
-    this.renewer.unsubscribed.add(this);
-  }
+  /** A new connection gets no events of this lock, but the session's keep-alives report a forced release. */
+  linked(): void {}
 
   /** The service rejects this, and its reason tells whether the claim is still held. */
   renew(): Promise<void> {
@@ -134,6 +127,5 @@ export class BoundClaim extends Claim {
   protected stop(): void {
     this.renewer.members.delete(this);
     this.renewer.recent.delete(this);
-    this.renewer.unsubscribed.delete(this);
   }
 }

@@ -72,10 +72,7 @@ export class OpResponse {
   detail = '';
   /** In events: the lock token of the claim. For a ping: the id of the cluster. */
   token = '';
-  /**
-   * For a keep-alive: the fencing tokens of the session's locks that were recently forced out. 0 stands for all.
-   * Undefined while the service's upgrade is not final.
-   */
+  /** For a keep-alive: the fencing tokens of the session's locks that were recently forced out. 0 stands for all. */
   forced: readonly number[] | undefined;
   /** For a ping: see `ClusterReport`. */
   restore: number | undefined;

@@ -26,8 +26,6 @@ class SessionClaim(Claim):
         self.claims: set[BoundClaim] = set()
         # Claims that may end before the session, until a keep-alive has certainly renewed them.
         self.lagging: set[BoundClaim] = set()
-        # Claims whose `lost` events go to an earlier socket.
-        self.unwatched: set[BoundClaim] = set()
         # The fencing tokens that the last keep-alive has listed as forced out. Other locks may have the same.
         self._forced: set[int] = set()
         # Claims to verify: now, and after the next keep-alive, because the last try has failed.
@@ -44,10 +42,6 @@ class SessionClaim(Claim):
 
     def is_new(self) -> bool:
         return self.responses < limits.NEW_SESSION_ACQUIRES
-
-    def linked(self) -> None:
-        super().linked()
-        self.unwatched.update(self.claims)
 
     def stop(self) -> None:
         super().stop()
@@ -105,9 +99,6 @@ class SessionClaim(Claim):
             suspects |= self.claims
         elif self._forced:
             suspects.update(claim for claim in self.claims if claim.fencing_token in self._forced)
-        elif "forced" not in response:
-            # The service keeps no list until its upgrade is final.
-            suspects |= self.unwatched
         self._suspects.update(dict.fromkeys(suspects))
         self._verify_suspects()
 
@@ -165,7 +156,6 @@ class BoundClaim(Claim):
         super().stop()
         self.session.claims.discard(self)
         self.session.lagging.discard(self)
-        self.session.unwatched.discard(self)
 
     def lose(self, reason: str) -> None:
         super().lose(reason)

@@ -289,9 +289,6 @@ final class Claim {
   /** The service reports a loss only to the socket that last acquired or renewed a claim. */
   void relinked() {
     renewals.scheduleAt(Moment.now());
-    if (locks != null) {
-      locks.relinked();
-    }
   }
 
   /** Takes up whatever a task that failed halfway has left undone. */

@@ -27,9 +27,6 @@ final class SessionLocks {
   /** The locks that no keep-alive has renewed yet. The others cost nothing at a keep-alive. */
   private final Map<Claim, Long> grantedAt = new LinkedHashMap<>();
 
-  /** Locks from an earlier link. A keep-alive does not move their events to the new one. */
-  private final Set<Claim> withoutEvents = new HashSet<>();
-
   /** The fencing tokens that the last keep-alive has listed as forced out. */
   private Set<Long> forced = Set.of();
 
@@ -65,7 +62,6 @@ final class SessionLocks {
   void remove(Claim lock) {
     all.remove(lock);
     grantedAt.remove(lock);
-    withoutEvents.remove(lock);
     suspects.remove(lock);
     unverified.remove(lock);
     if (all.isEmpty() && isAwaited()) {
@@ -73,10 +69,6 @@ final class SessionLocks {
       afterLastLock = null;
       end.run();
     }
-  }
-
-  void relinked() {
-    withoutEvents.addAll(all);
   }
 
   /** The request that ends the session also releases its locks. */
@@ -100,10 +92,7 @@ final class SessionLocks {
       }
     }
     forced = Set.copyOf(response.numbers("forced"));
-    if (!response.has("forced")) {
-      // The service keeps no such list until its upgrade is final.
-      suspects.addAll(withoutEvents);
-    } else if (!forced.isEmpty()) {
+    if (!forced.isEmpty()) {
       all.stream().filter(this::isListed).forEach(suspects::add);
     }
     suspects.addAll(unverified);
