@@ -309,9 +309,6 @@ describe('callers with all combinations of namespaces, prefixes and rights', () 
     'PUT /v1/sessions': ['take'],
     'DELETE /v1/sessions': ['take'],
     'GET /v1/sessions': ['take'],
-    'PUT /v1/sessions/{id}': ['take'],
-    'DELETE /v1/sessions/{id}': ['take'],
-    'GET /v1/sessions/{id}': ['take'],
     'GET /v1/shards': ['inspect', '?brief=true'],
     // The right is checked before the body.
     ...Object.fromEntries(
@@ -340,7 +337,6 @@ describe('callers with all combinations of namespaces, prefixes and rights', () 
       const targetOf = (namespace: string, name: string): string =>
         (typeof more === 'string' ? path + more : path)
           .replace('{name}', encodeURIComponent(name))
-          .replace('{id}', TOKEN)
           .replace('{principal}', principalOf(namespace));
       const withoutKey = await new HttpClient(server.url).call(method, targetOf('default', 'a'));
       expect(withoutKey.status).toBe(['/healthz', '/readyz'].includes(path) ? 200 : 401);
@@ -481,18 +477,18 @@ describe('callers with all combinations of namespaces, prefixes and rights', () 
     const opened = await new HttpClient(server.url, owner.key).call('POST', '/v1/sessions', {
       body: { ttlMs: 60_000 },
     });
-    const path = `/v1/sessions/${opened.body.sessionId as string}`;
+    const sessionId: string = opened.body.sessionId;
     for (const caller of [...callers, ...admins]) {
       if (caller === owner) continue;
       const client = new HttpClient(server.url, caller.key);
       const rejected = may.take(caller) ? 410 : FORBIDDEN;
-      for (const method of ['GET', 'PUT', 'DELETE'])
-        expect((await client.call(method, path)).status).toBe(rejected);
+      for (const method of ['GET', 'PUT', 'DELETE'] as const)
+        expect((await client.session(method, sessionId)).status).toBe(rejected);
       const name = `${caller.prefixes?.[0] ?? ''}free`;
-      const taken = await client.acquire(name, { sessionId: opened.body.sessionId });
+      const taken = await client.acquire(name, { sessionId });
       expect(taken.status).toBe(rejected);
     }
-    expect((await new HttpClient(server.url, owner.key).call('PUT', path)).status).toBe(200);
+    expect((await new HttpClient(server.url, owner.key).session('PUT', sessionId)).status).toBe(200);
   });
 
   test('in the end every lock is as it was, and there are no others', async () => {

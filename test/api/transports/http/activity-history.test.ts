@@ -77,7 +77,7 @@ describe('the history of a cluster', () => {
     a.perSecond = 500;
     viewer.run(10 * MINUTE, a, b);
     const history = viewer.query(HOUR, a, b);
-    expect(history).toMatchObject({ from: START + 40 * MINUTE, stepMs: 10_000, withoutHistory: [] });
+    expect(history).toMatchObject({ from: START + 40 * MINUTE, stepMs: 10_000 });
     expect(history.steps).toHaveLength(361);
     expect(ratesAt(history, 40, 89, 91, 100)).toEqual([120, 120, 520, 520]);
     expect(history.steps.at(-1)).toMatchObject({ held: 14, waiters: 2, latencies: [0, 520], commits: [] });
@@ -149,7 +149,7 @@ test('GET /v1/activity/history fetches the samples of other processes, and check
   ] as const) {
     const history = (await call(front, 'GET', `/v1/activity/history${query}`))
       .body as unknown as ActivityHistory;
-    expect(history).toMatchObject({ stepMs, missing: [], withoutHistory: [] });
+    expect(history).toMatchObject({ stepMs, missing: [] });
     expect(history.steps[9].requests).toBe(120);
   }
   await call(front, 'GET', '/v1/activity?scope=cluster');
