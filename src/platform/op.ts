@@ -200,8 +200,8 @@ export const KindFlag = {
   /** For the stubs in all slots of the term. */
   wholeTerm: flagOf(64, Kind.stubRenew, Kind.stubEnd),
   /**
-   * With `wholeTerm`: the home lists all slots of this place, and none as active. So the worker may create and remove
-   * stubs on its own.
+   * With `wholeTerm`: the session's home no longer tracks which slots of this place have its locks, so the worker may
+   * create and delete stubs without telling it.
    */
   opensPlace: flagOf(16, Kind.stubRenew),
   /** The response lists the session's claims that were forced out (protocol/binary/trailers.ts). */
@@ -409,11 +409,6 @@ export class Op {
     this.waitMs = 0;
     this.lockDelayMs = 0;
     this.permits = 0;
-  }
-
-  /** Whether the previous release could not read the op or its effect (upgrade-gate.ts). */
-  get needsFinalUpgrade(): boolean {
-    return false;
   }
 
   /** Whether the op has none of the optional fields. */

@@ -297,7 +297,7 @@ function hangUpNowAndThen(client: Client, until: number): void {
 
 function checkServed(cluster: Cluster, op: OpRecord): void {
   const servedMs = op.target.waitMs + SERVED_MS;
-  const isDecided = op.seen !== undefined && op.seen.status < 500 && op.seen.code !== 'mixed_versions';
+  const isDecided = op.seen !== undefined && op.seen.status < 500;
   if (isDecided && op.endedAt - op.sentAt <= servedMs) return;
   cluster.violate('liveness', `${SETTLE_MS} ms after the last fault: ${describe(op)}`);
 }

@@ -153,8 +153,8 @@ export class WaitOrWatch implements OpenRequest {
 
   /** Whether to try again after an attempt that ended with `code`. */
   mayTryAgainAfter(code: ErrorCode): boolean {
-    // These rejections say nothing about an earlier attempt, which may be queued or granted.
-    return TEMPORARY.has(code) || (this.isResumed && (code === 'overloaded' || code === 'mixed_versions'));
+    // `overloaded` says nothing about an earlier attempt, which may be queued or granted.
+    return TEMPORARY.has(code) || (this.isResumed && code === 'overloaded');
   }
 
   /**
@@ -175,6 +175,6 @@ export class WaitOrWatch implements OpenRequest {
   get finalCode(): ErrorCode {
     if (this.kind === Kind.watch) return this.code === 'outcome_unknown' ? 'shard_unavailable' : this.code;
     if (this.mayHoldLock) return 'outcome_unknown';
-    return this.registration !== 'never' && this.code !== 'mixed_versions' ? 'wait_timeout' : this.code;
+    return this.registration !== 'never' ? 'wait_timeout' : this.code;
   }
 }

@@ -9,7 +9,6 @@
  * - A cached read is first offered to the cache, if there is one.
  * - An op with a longer TTL than the shards have recorded waits until they have recorded it
  *   (cluster/routing/ttl-gate.ts).
- * - An op that the previous release lacks is rejected until the upgrade is final (`mixed_versions`).
  * - A forward is rejected if its sender maps the name to another slot than this process does.
  *
  * The work is divided between three parts, which this file connects:
@@ -158,7 +157,7 @@ export class Routing {
 
   /**
    * Calls `record` when a client requests a longer TTL than the shards have recorded. The caller must
-   * report the result with `noted`.
+   * report the result with `ttlRecorded`.
    */
   recordTtlsWith(record: (ttlMs: number) => void): void {
     this.ttlGate.recordWith(record);
@@ -403,8 +402,7 @@ export class Routing {
   private dispatch(op: Op): void {
     const { slot } = op;
     const worker = this.readyWorker[slot];
-    if (op.needsFinalUpgrade && !this.upgrade.isFinal) this.reject(op, 'mixed_versions');
-    else if (worker !== NOBODY && !this.ttlGate.isTooLong(op)) {
+    if (worker !== NOBODY && !this.ttlGate.isTooLong(op)) {
       if (op.isCachedRead) {
         if (this.readCache.takeOwn(op)) return;
         this.readChecker?.watch(op);

@@ -42,7 +42,7 @@ interface Shard extends ShardWith<'index' | 'ownedSlots' | 'living'> {
   readonly space: { readonly watermark: Watermark };
 }
 
-interface Host extends FastPathHost, WorkerWith<'clock' | 'counters' | 'upgrade'> {
+interface Host extends FastPathHost, WorkerWith<'clock' | 'counters'> {
   readonly quotas: Quotas | undefined;
   readonly memorySpace: { readonly watermark: Watermark };
   readonly cacheConnection: number;
@@ -200,8 +200,6 @@ export class OpIntake {
     const start = round.responses.length;
     const shortage = isDone ? undefined : this.shortageFor(op, owned);
     if (isTooLate) this.reject(op, CODES.shard_unavailable.wire);
-    // The process that forwarded the op may have seen the gate open a moment earlier.
-    else if (op.needsFinalUpgrade && !this.host.upgrade.isFinal) this.reject(op, CODES.mixed_versions.wire);
     else if (overQuota !== '') reject(this.rejections, op, CODES.quota_exceeded.wire, overQuota);
     else if (shortage !== undefined)
       reject(this.rejections, op, this.overloaded(shortage.reason), shortage.detail);

@@ -146,22 +146,6 @@ describe('a wait whose owner is lost', () => {
     expect(client.finals).toEqual(['rejected wait_timeout']);
   });
 
-  test.each([
-    ['moving', 'mixed_versions'],
-    ['outcome_unknown', 'outcome_unknown'],
-  ] as const)('is retried while an older process keeps it from being resumed after %s', (code, last) => {
-    const client = rig.wait(100);
-    rig.queued(rig.last);
-    rig.fails(rig.last, code);
-    while (client.finals.length === 0) {
-      rig.pass(LIMITS.resumeMs);
-      rig.fails(rig.last, 'mixed_versions');
-    }
-    expect(client.finals).toEqual([`rejected ${last}`]);
-    expect(rig.clock.now()).toBeGreaterThanOrEqual(100);
-    expectOver();
-  });
-
   test('treats overloaded as final only on the first attempt', () => {
     rig.rejecting = 'overloaded';
     expect(rig.wait(1_000).words).toEqual(['rejected overloaded']);

@@ -25,7 +25,7 @@ export interface Step {
 
 /** A rejection guarantees that nothing happened, so there is nothing to order. */
 function isRejected({ seen }: OpRecord): boolean {
-  return seen !== undefined && (seen.status >= 500 || seen.status === 429 || seen.code === 'mixed_versions');
+  return seen !== undefined && (seen.status >= 500 || seen.status === 429);
 }
 
 function hasResponse(op: OpRecord): boolean {
@@ -59,7 +59,7 @@ function grantedTokens(ops: readonly OpRecord[], claims: readonly Claim[], isQue
     if (token !== '' && sawGrant) tokens.add(token);
     for (const { owner } of holders) tokens.add(byOwner.get(owner) ?? '');
     // Somebody held the lock, but the response does not say who.
-    if (status === 409 && code !== 'mixed_versions' && holders.length === 0 && !isQueued)
+    if (status === 409 && holders.length === 0 && !isQueued)
       for (const claim of claims) tokens.add(claim.token);
   }
   return tokens;
