@@ -1,6 +1,6 @@
 /**
- * Where the chain of each slot ends. Heads change in ordinal: an object or a string per event would live until
- * the slot's next event, which is long enough for the garbage collector to copy it.
+ * A head is the last event of a slot's hash chain. It is updated in place: an object or a string per event would live
+ * until the slot's next event, which is long enough for the garbage collector to copy it.
  */
 import { Buffer } from 'node:buffer';
 import { HASH_CHARACTERS } from './event.ts';

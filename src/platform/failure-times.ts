@@ -21,7 +21,7 @@ export interface FailureTimes {
 /** A pause can begin when a fifth of the lease has passed, because the keeper renews it that often. */
 const LEASE_PER_PAUSE = 5 / 4;
 
-/** @param timeoutMs undefined for a process with the default, or of a version without the setting */
+/** @param timeoutMs undefined for a process with the default */
 export function failureTimes(timeoutMs: number = LIMITS.failureTimeoutMsDefault): FailureTimes {
   const scale = timeoutMs / LIMITS.failureTimeoutMsDefault;
   const longerMs = Math.max(0, timeoutMs - LIMITS.failureTimeoutMsDefault);

@@ -1,4 +1,4 @@
-/** What the audit trail's way from the shards through Kafka into PostgreSQL sustains, and what a load needs. Pure. */
+/** Estimates the processes, Kafka partitions, sinks and PostgreSQL cores that the audit trail needs at a given rate. */
 import { LIMITS } from '../../platform/limits.ts';
 
 /** Measured with a real broker and a real PostgreSQL. */

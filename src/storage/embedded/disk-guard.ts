@@ -66,7 +66,7 @@ export class DiskGuard {
   }
 
   /**
-   * Returns a `refused` error if a write must not be tried now. Small writes may use the reserve, so that locks can
+   * Returns a `rejected` error if a write must not be tried now. Small writes may use the reserve, so that locks can
    * still end.
    * @param bytes the size of the write's values
    */

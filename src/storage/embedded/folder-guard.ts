@@ -19,7 +19,7 @@ import { Environment } from './environment.ts';
 import { flushFolder } from './flush.ts';
 import { FolderInUse, type FolderLock, lockShardPath } from './folder-lock.ts';
 
-/** Shorter than a start of Node, so a process of 0.11.0 that is started after the deletion finds the lock. */
+/** Shorter than a start of Node, so a process that is started after a deletion finds the folder locked again. */
 const CHECK_MS = 100;
 
 export class FolderGuard {

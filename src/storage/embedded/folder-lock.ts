@@ -4,9 +4,10 @@
  *
  *   locked             against a second process that
  *   the data folder    has the same folder. Cleaners such as systemd-tmpfiles also skip a locked folder
- *   holdfast.lock      is of version 0.11.0, which looks only there. The file also names the holder
  *   a shard's folder   reaches the shard from another data folder, through a link or a mount
  *   its data file      has a link to only that file
+ *
+ * The file holdfast.lock names the holder. It is locked too, because that is the one lock that all releases take.
  */
 import {
   closeSync,

@@ -53,7 +53,7 @@ it('goes on without its lock files and its log, and keeps other processes out', 
   await expectStatus(409, 'a', 'b', 'c', 'd');
 });
 
-it('exits if another process has locked a new lock file, as one of 0.11.0 would', async () => {
+it('exits if another process has locked a new lock file', async () => {
   writeFileSync(at('other'), '');
   tryFlock(at('other'));
   renameSync(at('other'), at('holdfast.lock'));

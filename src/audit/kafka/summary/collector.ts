@@ -1,6 +1,7 @@
 /**
- * Copies the heads of all shards into the summary, and gives each shard the heads of its slots that it lacks: after
- * a move, a restore or an upgrade. A shard can then continue even a quiet slot's chain while all others are down.
+ * Collects each slot's head, its last published event, in the summary, and copies it to the shard that now stores the
+ * slot. After a move, a restore or an upgrade, that shard can then continue even a quiet slot's hash chain while all
+ * other shards are down.
  */
 import {
   decodeMovedRecord,

@@ -5,8 +5,8 @@
  *   unknown ─a cluster is credible─► known ─searches find only another for START_OVER_MS─► that one is known
  *   pinned: known from the start, and for ever
  *
- * A server that has lost its settings forms a cluster with embedded shards. So such a cluster is credible only if
- * all addresses lead to it, and it never succeeds a cluster on etcd.
+ * A server that has lost its settings forms a cluster with embedded shards. So an embedded cluster is credible only
+ * if every URL reports it, and the client never switches to one from a cluster on etcd.
  */
 import { type HoldfastError, UnavailableError } from '../../errors.ts';
 import type { Host } from '../host.ts';

@@ -234,8 +234,8 @@ export class WideSessions {
   }
 
   /**
-   * Until the upgrade is final, slots store no losses, and only their ended stubs show one. Loading a slot makes its
-   * ended stubs look recent, so they may also be those of an earlier session with the same id.
+   * Finds a loss that the slot has not stored, as in data from before 0.12.0, by its ended stub. Loading a slot makes
+   * its ended stubs look recent, so they may also be those of an earlier session with the same id.
    */
   private hadRecentEnd(arrived: readonly number[], deadline: SessionDeadline, op: Op, now: number): boolean {
     const { served } = this;
