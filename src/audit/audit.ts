@@ -13,7 +13,7 @@ import type { RejectedRequests } from '../worker/channel/rejected.ts';
 import { AuditLog } from './log/log.ts';
 import { type AuditQueries, type AuditTrail, AuditUnavailable, type Found, type Query } from './query.ts';
 import type { RejectionCode } from './kafka/rejections.ts';
-import { OVERDUE_WARN_MS } from './running-time.ts';
+import { OVERDUE_WARN_MS } from '../platform/running-time.ts';
 import type { StageName, StageUpdate } from './stage.ts';
 import type { AuditReport, AuditTask, AuditThreadData } from './thread.ts';
 

@@ -5,26 +5,24 @@
  */
 import type { Clock } from '../platform/clock.ts';
 import { LIMITS } from '../platform/limits.ts';
+import { RunningClock } from '../platform/running-time.ts';
 import { ShardError, type ShardStore } from '../storage/store.ts';
 import { type ReaderRecord, replaceReader } from '../storage/trail/readers.ts';
-import { saveIntervalMs } from './running-time.ts';
 
 /** A reader that runs writes its record within the shortest interval, so its silence is rarely stored. */
 const SAVE_EVERY_MS = { min: 5_000, max: 600_000 };
 
-/** A record that this process has seen unchanged, apart from its `silentMs`, since `since` on the monotonic clock. */
+/** A record that this process has seen unchanged, apart from its `silentMs`. */
 interface Watched {
   readonly record: ReaderRecord;
-  readonly since: number;
-  /** The reader's silence at `since`. */
-  readonly earlierMs: number;
+  readonly silence: RunningClock;
 }
 
 export class ReaderSilence {
   private readonly store: ShardStore;
   private readonly clock: Clock;
   private readonly onGone: (reader: string) => void;
-  private readonly startedAt: number;
+  private readonly ran: RunningClock;
   private gone = new Set<string>();
   private watched = new Map<string, Watched>();
 
@@ -32,7 +30,7 @@ export class ReaderSilence {
     this.store = store;
     this.clock = clock;
     this.onGone = onGone;
-    this.startedAt = clock.now();
+    this.ran = new RunningClock().startClock(clock.now());
   }
 
   /** How long ago, by the wall clock, the most silent of the remaining readers should have been given up. */
@@ -53,7 +51,8 @@ export class ReaderSilence {
     for (const [id, record] of records) {
       const known = this.watched.get(id);
       const isSame = known?.record.at === record.at && known.record.revision === record.revision;
-      const one = isSame ? { ...known, record } : { record, since: now, earlierMs: record.silentMs ?? 0 };
+      const silence = isSame ? known.silence : new RunningClock(record.silentMs).startClock(now);
+      const one = { record, silence };
       watched.set(id, one);
       if (silenceOf(one, now) < LIMITS.trailReaderMs) continue;
       gone.add(id);
@@ -61,7 +60,7 @@ export class ReaderSilence {
       if (!this.gone.has(id) && (record.silentMs ?? 0) < LIMITS.trailReaderMs) this.onGone(id);
     }
     [this.watched, this.gone] = [watched, gone];
-    await this.save(saveIntervalMs(now - this.startedAt, SAVE_EVERY_MS), now);
+    await this.save(this.ran.saveIntervalMs(now, SAVE_EVERY_MS), now);
     return gone;
   }
 
@@ -88,6 +87,6 @@ export class ReaderSilence {
 }
 
 /** Several processes time the same silence, so their counts don't add up. */
-function silenceOf({ record, since, earlierMs }: Watched, now: number): number {
-  return Math.max(record.silentMs ?? 0, earlierMs + Math.floor(now - since));
+function silenceOf({ record, silence }: Watched, now: number): number {
+  return Math.max(record.silentMs ?? 0, silence.clockAt(now));
 }

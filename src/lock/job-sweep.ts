@@ -3,9 +3,7 @@ import type { Decision } from './decision.ts';
 import { changeJobs } from './firings.ts';
 import { type Firing, FIRINGS_RETAINED, type JobTable } from './table/job-table.ts';
 
-/** A crash loses at most this share of a run, and of a keep, within these bounds. */
-const UNSAVED_SHARE = 0.1;
-const UNSAVED_MS = { min: 500, max: 600_000 } as const;
+const SAVE_EVERY_MS = { min: 500, max: 600_000 } as const;
 
 export type Sweeping = Pick<Decision, 'slot' | 'effects' | 'now'>;
 
@@ -52,9 +50,8 @@ export function sweepJobs(sweeping: Sweeping, hasSpace: () => boolean, spareUnti
 
 /** Whether a keep is running, and so much running time is not stored that a crash would prolong it noticeably. */
 export function isClockDue(table: JobTable, now: number): boolean {
-  const shareMs = UNSAVED_SHARE * Math.min(now - table.startedAt, table.shortestKeepMs);
-  const unsavedMs = table.clockAt(now) - table.clockMs;
-  return table.dueAtMs < Infinity && unsavedMs >= Math.min(UNSAVED_MS.max, Math.max(UNSAVED_MS.min, shareMs));
+  const intervalMs = table.saveIntervalMs(now, SAVE_EVERY_MS, table.shortestKeepMs);
+  return table.dueAtMs < Infinity && table.uncountedMs(now) >= intervalMs;
 }
 
 export function storeClock(sweeping: Sweeping): void {

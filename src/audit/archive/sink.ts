@@ -6,7 +6,6 @@ import type { KafkaSettings } from '../../platform/config/kafka.ts';
 import type { S3Location } from '../../platform/config/urls/s3-url.ts';
 import { extraAuthorities, kafkaSecrets, postgresSecrets } from '../../platform/secrets/outgoing.ts';
 import { SecretWatcher } from '../../platform/secrets/watcher.ts';
-import { saveIntervalMs } from '../running-time.ts';
 import type { Report } from '../stage.ts';
 import { Database } from './postgres/database.ts';
 import { DAY_MS, dayOf } from './postgres/days.ts';
@@ -25,8 +24,6 @@ const SINK_STOP_MS = 8_000;
 const ARCHIVE_EVERY_MS = 60_000;
 /** Delay before the next attempt to archive a day that a reader or another sink is busy with. */
 const ARCHIVE_RETRY_MS = 5_000;
-/** How often a sink stores its running time. When another sink starts, the time that is not stored yet is lost. */
-const COUNT_EVERY_MS = { min: 1_000, max: 5_000 };
 /** Days for which tables are created in advance. */
 const DAYS_AHEAD = 2;
 
@@ -108,12 +105,9 @@ async function createComingDays(database: Database, run: SinkRun): Promise<void>
 /** @throws AbortError */
 async function countRunningTime(database: Database, retention: Retention, run: SinkRun): Promise<void> {
   await untilDone('PostgreSQL', run, () => database.prepare());
-  const startedAt = performance.now();
   try {
     for (;;) {
-      await pause(saveIntervalMs(performance.now() - startedAt, COUNT_EVERY_MS), undefined, {
-        signal: run.stop,
-      });
+      await pause(retention.countDownEveryMs, undefined, { signal: run.stop });
       await untilDone('PostgreSQL', run, () => retention.countDown());
     }
   } finally {

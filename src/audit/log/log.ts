@@ -31,7 +31,7 @@ import type { Head } from '../heads.ts';
 import type { Deletion } from './deletions.ts';
 import { groupIn, groupKey, headKey, key, LAST_GROUP, principalKey, slotKey, slotList } from './keys.ts';
 import { type CompressedEvents, PendingEvents } from './pending-events.ts';
-import { saveIntervalMs } from '../running-time.ts';
+import { RunningClock } from '../../platform/running-time.ts';
 import type { Found, Query } from '../query.ts';
 import { Search } from './search.ts';
 import { inflate, SlotEvents } from './slot-events.ts';
@@ -112,11 +112,9 @@ export class AuditLog {
   private writing: Promise<void> = Promise.resolve();
   /** While embedded shards are short of space: their folder, and the size at which the log pauses for them. */
   private shortage: { readonly folder: string; bytesMax?: number } | undefined;
-  private ranMs: number;
-  private readonly ranMsAtOpen: number;
-  /** When `ranMs` was last advanced, on the monotonic clock. */
-  private countedAt = Infinity;
-  /** The wall clock at that moment. */
+  /** Runs from the first `write` on. */
+  private readonly ran: RunningClock;
+  /** The wall clock at the last `write`. */
   private wallMs = 0;
 
   private constructor(folder: string, db: RootDatabase<Buffer, Buffer>, state: State, retention: Retention) {
@@ -125,11 +123,13 @@ export class AuditLog {
     this.times = new TimeIndex(db);
     this.unindexedUpTo = state.group;
     this.retention = retention;
-    this.ranMs = this.ranMsAtOpen = state.ranMs ?? 0;
+    this.ran = new RunningClock(state.ranMs);
     const last = this.readGroup(state.group);
     const isOlder = last !== undefined && last.ranMs === undefined;
     const isUpgrade = isOlder && state.upgrade?.lastGroup !== state.group;
-    this.state = isUpgrade ? { ...state, upgrade: { lastGroup: state.group, ranMs: this.ranMs } } : state;
+    this.state = isUpgrade
+      ? { ...state, upgrade: { lastGroup: state.group, ranMs: this.ran.clockMs } }
+      : state;
   }
 
   /** @throws ConfigError if the folder contains other data, or the log of another cluster */
@@ -229,14 +229,14 @@ export class AuditLog {
    * @param wallMs labels the group, and never brings a deletion forward
    */
   write(progress: Progress, now: number, wallMs = Date.now()): Promise<void> {
-    this.ranMs += Math.max(0, now - this.countedAt);
-    this.countedAt = now;
+    if (!this.ran.isRunning) this.ran.startClock(now);
+    this.ran.advanceClock(now);
     this.wallMs = wallMs;
     if (progress.heads.size > 0) this.unwritten.push({ ...progress, ...this.pending.take(now) });
     const write = async (): Promise<void> => {
       for (; this.unwritten.length > 0; this.unwritten.shift())
         await this.writeGroup(this.unwritten[0], wallMs);
-      await this.saveAndExpire(saveIntervalMs(this.ranMs - this.ranMsAtOpen, SAVE_EVERY_MS));
+      await this.saveAndExpire(this.ran.saveIntervalMs(now, SAVE_EVERY_MS));
     };
     this.writing = this.writing.then(write, write);
     return this.writing;
@@ -244,11 +244,16 @@ export class AuditLog {
 
   /** Stores the running time if `unsavedMsMax` of it is unsaved, and deletes what has become too old without a write. */
   private async saveAndExpire(unsavedMsMax: number): Promise<void> {
-    const isDue = this.ranMs - (this.state.ranMs ?? 0) >= unsavedMsMax || this.oldestIfDue(0) !== undefined;
+    const isDue =
+      this.ran.clockMs - (this.state.ranMs ?? 0) >= unsavedMsMax || this.oldestIfDue(0) !== undefined;
     if (!isDue || this.state.group === 0 || !(await this.makeRoom(0, 1))) return;
     const deleted: Deletion[] = [];
     this.state = await this.commit(() => {
-      const next = { ...this.state, ranMs: this.ranMs, bytes: this.deleteOld(this.state.bytes, deleted) };
+      const next = {
+        ...this.state,
+        ranMs: this.ran.clockMs,
+        bytes: this.deleteOld(this.state.bytes, deleted),
+      };
       void this.db.put(key('s'), Buffer.from(JSON.stringify(next)));
       return next;
     });
@@ -259,7 +264,7 @@ export class AuditLog {
     { slots, principals, span, heads, positions, histories }: SealedGroup,
     wallMs: number,
   ): Promise<void> {
-    const { ranMs } = this;
+    const ranMs = this.ran.clockMs;
     const number = this.state.group + 1;
     let bytes = 0;
     const values: [Buffer, Buffer][] = [];
@@ -369,10 +374,10 @@ export class AuditLog {
    * the same two times, so no clock of a later run can make the group leave earlier.
    */
   private ageMsOf({ at, ranMs }: Group): number {
-    if (ranMs !== undefined) return this.ranMs - ranMs;
+    if (ranMs !== undefined) return this.ran.clockMs - ranMs;
     const { lastGroup = 0, ranMs: upgradeMs = 0 } = this.state.upgrade ?? {};
     const lastWrittenMs = Math.min(this.readGroup(lastGroup)?.at ?? at, this.wallMs);
-    return this.ranMs - upgradeMs + Math.max(0, lastWrittenMs - at);
+    return this.ran.clockMs - upgradeMs + Math.max(0, lastWrittenMs - at);
   }
 
   private readGroup(number: number): Group | undefined {
@@ -448,7 +453,7 @@ export class AuditLog {
     // `write` has reported its own failure.
     await this.writing.catch(() => undefined);
     try {
-      if (this.ranMs > (this.state.ranMs ?? 0)) await this.saveAndExpire(0);
+      if (this.ran.clockMs > (this.state.ranMs ?? 0)) await this.saveAndExpire(0);
     } finally {
       await this.db.close();
     }

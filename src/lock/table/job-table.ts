@@ -12,6 +12,7 @@
  * Strings have one character per byte. Keeps count on the table's clock, which runs only while a worker serves the
  * slot. So a restart doesn't renew them, and the wall clock can't end them.
  */
+import { RunningClock } from '../../platform/running-time.ts';
 import { Buffer } from 'node:buffer';
 import type { ContendedLock } from './contended-lock.ts';
 
@@ -176,13 +177,12 @@ function linked(record: FiringRecord, job: Job, older?: Firing, newer?: Firing):
   };
 }
 
-export class JobTable {
+/** Its clock times the keeps. It starts when a worker begins to serve the slot, and `clockMs` is what was last stored. */
+export class JobTable extends RunningClock {
   /** By the key of the lock. */
   readonly jobs = new Map<string, Job>();
   /** The firings that have a claim, by its fencing token. */
   readonly claimed = new Map<number, Firing>();
-  /** The running time in ms, as last stored. */
-  clockMs = 0;
   /** The number of records, and their approximate size. */
   count = 0;
   memoryBytes = 0;
@@ -195,26 +195,6 @@ export class JobTable {
   dueAtMs = Infinity;
   /** No keep that is still running is shorter. */
   shortestKeepMs = Infinity;
-  /** When this worker started the clock, and when it showed `clockMs` (monotonic ms). */
-  startedAt = NaN;
-  private storedAt = NaN;
-
-  /** Call when a worker begins to serve the slot. */
-  startClock(now: number): void {
-    this.startedAt = this.storedAt = now;
-  }
-
-  /** The table's clock at the monotonic time `now`. */
-  clockAt(now: number): number {
-    return this.clockMs + (Math.floor(now - this.storedAt) || 0);
-  }
-
-  /** Call before `clockMs` is stored. */
-  advanceClock(now: number): void {
-    const clockMs = this.clockAt(now);
-    this.storedAt += clockMs - this.clockMs;
-    this.clockMs = clockMs;
-  }
 
   /** Whether the record's own keep is over, so that it no longer counts although it has not been dropped yet. */
   isGone({ keepMs, keptUntil, fencingToken }: FiringRecord, now: number): boolean {

@@ -5,6 +5,7 @@
  * - One worker adds the elapsed time to `keptMs`.
  */
 import { LIMITS } from '../../platform/limits.ts';
+import { RunningClock } from '../../platform/running-time.ts';
 import {
   changeTtlRecord,
   classOf,
@@ -26,8 +27,8 @@ export class ShardTtls {
   private readonly host: TtlHost;
   private seen: SeenTtlRecord | undefined;
   private readAt = 0;
-  /** `keptMs` includes the time up to this moment. Undefined if another worker counts. */
-  private countedTo: number | undefined;
+  /** Measures what to add to `keptMs`. Undefined if another worker counts. */
+  private kept: RunningClock | undefined;
   private counts = false;
 
   constructor({ store }: ShardWith<'store'>, host: TtlHost) {
@@ -41,13 +42,13 @@ export class ShardTtls {
    */
   begin(): void {
     this.seen = undefined;
-    this.countedTo = undefined;
+    this.kept = undefined;
   }
 
   /** @param counts whether this is the one worker that adds to `keptMs` */
   setCounting(counts: boolean): void {
     this.counts = counts;
-    if (!counts) this.countedTo = undefined;
+    if (!counts) this.kept = undefined;
   }
 
   /** Runs the updates that are due. */
@@ -70,7 +71,7 @@ export class ShardTtls {
       this.seen = await readTtlRecord(this.store);
       this.readAt = now;
       // A changed record means that another worker has written it, and may be counting.
-      if (this.seen.modRevision !== before) this.countedTo = undefined;
+      if (this.seen.modRevision !== before) this.kept = undefined;
     }
     const { record } = this.seen;
     ttls.askedMs = Math.max(ttls.askedMs, record.askedMs);
@@ -79,7 +80,7 @@ export class ShardTtls {
     const askedMs = longestMs > LIMITS.ttlUnrecordedMs ? classOf(longestMs) : 0;
     if (withTtls(record, askedMs, ttls.notedMs) === record) return;
     this.seen = await changeTtlRecord(this.store, (newest) => withTtls(newest, askedMs, ttls.notedMs));
-    this.countedTo = undefined;
+    this.kept = undefined;
   }
 
   private async count(): Promise<void> {
@@ -88,11 +89,9 @@ export class ShardTtls {
     const now = host.clock.now();
     // Start counting one interval later, so that long TTLs of claims that were just taken over are
     // recorded first.
-    this.countedTo ??= now + LIMITS.ttlRecordsEveryMs;
-    const passedMs = now - this.countedTo;
-    if (passedMs < LIMITS.ttlRecordsEveryMs) return;
-    const keptMs = Math.min(keptMsMax(), seen.record.keptMs + Math.floor(passedMs));
-    this.countedTo = now;
+    this.kept ??= new RunningClock().startClock(now + LIMITS.ttlRecordsEveryMs);
+    if (this.kept.uncountedMs(now) < LIMITS.ttlRecordsEveryMs) return;
+    const keptMs = Math.min(keptMsMax(), seen.record.keptMs + this.kept.advanceClock(now));
     this.seen = await replaceTtlRecord(this.store, seen, { ...seen.record, keptMs });
   }
 }

@@ -6,6 +6,7 @@
 import type { ClientBase } from 'pg';
 import { type Clock, systemClock } from '../../../platform/clock.ts';
 import { LIMITS } from '../../../platform/limits.ts';
+import { RunningClock } from '../../../platform/running-time.ts';
 import type { Database } from './database.ts';
 import { DAY_MS } from './days.ts';
 import { EVENTS, SCHEMA } from './schema.ts';
@@ -49,6 +50,9 @@ const OVERDUE = `
 /** S3 gets the days that leave, or they are deleted after this many days. Undefined: they stay. */
 export type OldDaysPolicy = 'archive' | number | undefined;
 
+/** How often a sink stores its running time. When another sink starts, the time that is not stored yet is lost. */
+const COUNT_DOWN_EVERY_MS = { min: 1_000, max: 5_000 };
+
 export class Retention {
   private readonly database: Database;
   private readonly policy: OldDaysPolicy;
@@ -57,14 +61,18 @@ export class Retention {
   private readonly clock: Clock;
   /** By day, on the monotonic clock. */
   private readonly raisedAt = new Map<string, number>();
-  private countedAt: number;
+  private readonly ran: RunningClock;
 
   constructor(database: Database, policy: OldDaysPolicy, clock: Clock = systemClock) {
     this.database = database;
     this.policy = policy;
     this.days = typeof policy === 'number' ? policy : LIMITS.archiveDays;
     this.clock = clock;
-    this.countedAt = clock.now();
+    this.ran = new RunningClock().startClock(clock.now());
+  }
+
+  get countDownEveryMs(): number {
+    return this.ran.saveIntervalMs(this.clock.now(), COUNT_DOWN_EVERY_MS);
   }
 
   /** Call before storing events of these days. */
@@ -82,8 +90,7 @@ export class Retention {
 
   /** Lowers the countdowns by the time that this sink has run since it started, or since the last call. */
   async countDown(): Promise<void> {
-    const ranMs = Math.floor(this.clock.now() - this.countedAt);
-    this.countedAt += ranMs;
+    const ranMs = this.ran.advanceClock(this.clock.now());
     await this.change((client) => client.query(COUNT_DOWN, [ranMs]));
   }
 

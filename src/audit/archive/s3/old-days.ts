@@ -14,7 +14,7 @@ import { gzip } from 'node:zlib';
 import type { ClientBase, DatabaseError } from 'pg';
 import * as z from 'zod';
 import { LIMITS } from '../../../platform/limits.ts';
-import { OVERDUE_WARN_MS } from '../../running-time.ts';
+import { OVERDUE_WARN_MS } from '../../../platform/running-time.ts';
 import { withArchiverLease } from '../postgres/archiver-lease.ts';
 import type { Database } from '../postgres/database.ts';
 import { Retention } from '../postgres/retention.ts';
