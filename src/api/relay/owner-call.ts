@@ -18,7 +18,7 @@ export interface CallingFront {
 }
 
 /**
- * Resolves with an empty result if the owner's version has no such calls. The link bounds the time.
+ * Resolves with the owner's result. The link bounds the time.
  * @param errorOf builds the error with which a failed call is rejected
  */
 export function callOwner(
