@@ -149,12 +149,12 @@ export const LIMITS = {
   shedCalmMs: 300,
   /** A queue that returns soon afterwards may stand for this long. That of a pause of the machine is gone sooner. */
   shedAgainMs: 500,
-  /** Upkeep may fill each of these bounds this many times. New work fills them once, or twice for lighter callers. */
+  /** Upkeep may fill each of these bounds this many times, or once less beyond its share. New work once or twice. */
   upkeepHeadroom: 3,
-  /** How long a renewal may wait for other upkeep, or for its socket's earlier requests on the same lock. */
+  /** That share: the upkeep of one principal or address between two sweeps. */
+  upkeepShareOps: 512,
+  /** How long a renewal may wait for its connection's earlier new work. */
   renewalWaitMs: 250,
-  /** After this many 410s in a row, a connection's releases or renewals count as new work. */
-  missesMax: 64,
   /** Ops of light callers that are admitted without room, between two sweeps. Twice as many at their usual rate. */
   lightOpsMax: 512,
   /** Callers with fewer requests per second are light. As much of any caller's usual rate is never held against it. */

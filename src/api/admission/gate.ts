@@ -9,21 +9,20 @@
  *      name      a new name spells out the first place     bad_request
  *   3  stall     it may have waited during a stall         overloaded          except releases
  *   4  stop      the process stops, or is cut off          draining, or shard_unavailable (restrictions.ts)
- *   5  overload  its workers are too far behind            overloaded          except upkeep
+ *   5  overload  its workers are too far behind            overloaded          upkeep only beyond its own queue
  *   6  caps      too many requests are open                overloaded          twice as many for upkeep
  *
- * Upkeep that keeps finding no claim is new work (overload/upkeep.ts). Afterwards, a coordinator still bounds its
- * waits, and a worker checks the quotas. A WebSocket's handshake has its own reasons: see `rejectionOfSocket`.
+ * Afterwards, a coordinator still bounds its waits, and a worker checks the quotas. A WebSocket's handshake has its own
+ * reasons: see `rejectionOfSocket`.
  */
 import type { ErrorCode } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
-import { boundFor, isUpkeep, Kind, KIND_MAX, type Op, PING } from '../../platform/op.ts';
+import { boundFor, isRenewal, isUpkeep, Kind, KIND_MAX, type Op, PING } from '../../platform/op.ts';
 import type { Places } from '../../storage/slots/places.ts';
 import type { Connections } from '../connections/connections.ts';
 import type { Identity } from '../identity/identity.ts';
 import type { Rejections } from '../identity/rejections.ts';
-import { ADMIT, CHECK, shedFor, type Verdict, WorkFlow } from './overload/flows.ts';
-import { MISS_STATUS } from './overload/upkeep.ts';
+import { ADMIT, CHECK, sheds, type Verdict, type Waiting, WorkFlow } from './overload/flows.ts';
 import type { Overload } from './overload/overload.ts';
 import { MAYBE_STALE, type Restriction } from './restrictions.ts';
 import type { SocketQuotas } from './socket-quotas.ts';
@@ -52,6 +51,14 @@ export interface GateSettings {
 /** How step 1 has classified a request. `excess` is beyond the rate limit. */
 export const Part = { excess: 0, upkeep: 1, work: 2 } as const;
 
+/** Upkeep is exempt, except for the kinds that change a claim. */
+export function countsTowardRate(kind: number): boolean {
+  return !isUpkeep(kind) || kind === Kind.downgrade || kind === Kind.adopt;
+}
+
+/** When a transport adds a request to the open requests of the process. */
+type Opens = 'beforeGate' | 'afterGate';
+
 /** What is known about requests that arrive together. A socket reuses one object for all its frames. */
 export class Arrival {
   identity: Identity;
@@ -68,28 +75,23 @@ export class Arrival {
   wasTurnedAway = false;
   /** The open requests of their socket, including the one that is being decided. */
   socketOpen = 0;
-  /** 1 if the process doesn't count that request as open yet. */
-  readonly uncounted: 0 | 1;
+  readonly opens: Opens;
 
-  constructor(identity: Identity, flow: WorkFlow, uncounted: 0 | 1) {
+  constructor(identity: Identity, flow: WorkFlow, opens: Opens) {
     this.identity = identity;
     this.flow = flow;
-    this.uncounted = uncounted;
+    this.opens = opens;
   }
 }
 
 const OVERLOADED: Rejection = { code: 'overloaded', detail: '' };
 const NO_FLOW = new WorkFlow({ principal: '', address: '', connection: '' });
 
-/** For this long after a 410 over HTTP, the upkeep of each HTTP connection is judged. */
-const HTTP_MISS_MS = 2_000;
-
 export class Gate {
   readonly overload: Overload;
   private readonly settings: GateSettings;
   private readonly connections: GateSettings['connections'];
   private readonly places: Places | undefined;
-  private httpMissAt = -Infinity;
 
   constructor(settings: GateSettings) {
     this.settings = settings;
@@ -101,13 +103,13 @@ export class Gate {
   /** Step 1, as of the request's arrival. If it is `excess`, respond with `rate_limited` and the rate's `waitMs`. */
   classify(kind: number, arrival: Arrival): number {
     if (arrival.part !== undefined) return arrival.part;
-    const { misses } = arrival.flow;
-    const isTrusted = misses.admit(kind, arrival.receivedAt);
-    if (misses.countsTowardRate(kind, isTrusted) && !arrival.identity.admit(arrival.receivedAt))
-      return Part.excess;
-    if (isTrusted) arrival.upkeep++;
-    else arrival.work++;
-    return isTrusted ? Part.upkeep : Part.work;
+    if (countsTowardRate(kind) && !arrival.identity.admit(arrival.receivedAt)) return Part.excess;
+    if (isUpkeep(kind)) {
+      arrival.upkeep++;
+      return Part.upkeep;
+    }
+    arrival.work++;
+    return Part.work;
   }
 
   /** Steps 2 to 6. Runs for every op, and allocates nothing for one that passes. */
@@ -151,7 +153,7 @@ export class Gate {
     if (kind > KIND_MAX || kind === PING || kind === Kind.cancel) return false;
     if (!arrival.identity.permitsAll(kind)) return false;
     const { verdict, flow } = arrival;
-    const isShed = verdict.action === 'shed' && !flow.misses.trusts(kind);
+    const isShed = sheds(verdict, kind);
     if (!isShed && !this.isFull(kind, arrival)) return false;
     this.overload.report.countOp(kind, isShed ? verdict.reason : 'open_requests', flow.name);
     return true;
@@ -160,49 +162,44 @@ export class Gate {
   // ---- HTTP
 
   /**
-   * An HTTP connection has only one open request, so that request never waits. Its route has applied step 1, unless
-   * it is a renewal or release. Returns undefined if such a request is beyond the rate limit.
+   * An HTTP connection has only one open request, so that request never waits. Its route has applied step 1. While the
+   * process sheds, new work needs room at its destination (step 5).
    *
-   * @param flowOf is called only if the request may be rejected, because it costs system calls
+   * @param flowOf is called only if step 5 or 6 may reject the request, because it costs system calls
    */
-  arrivalOfRequest(
-    op: Op,
-    identity: Identity,
-    mayBeStale: boolean,
-    flowOf: () => WorkFlow,
-  ): Arrival | undefined {
-    const { overload } = this;
-    const { kind, receivedAt } = op;
-    const isCounted = kind === Kind.downgrade || kind === Kind.adopt;
-    const isJudged = isUpkeep(kind) && !isCounted && receivedAt - this.httpMissAt < HTTP_MISS_MS;
-    const needsFlow = isJudged || this.connections.full(1) || (overload.isShedding && !isUpkeep(kind));
-    const arrival = new Arrival(identity, needsFlow ? flowOf() : NO_FLOW, 1);
-    arrival.receivedAt = receivedAt;
+  arrivalOfRequest(op: Op, identity: Identity, mayBeStale: boolean, flowOf: () => WorkFlow): Arrival {
+    const needsRoom = this.overload.isShedding && !isUpkeep(op.kind);
+    const mayBeRejected = needsRoom || this.connections.full(1);
+    const arrival = new Arrival(identity, mayBeRejected ? flowOf() : NO_FLOW, 'afterGate');
+    arrival.receivedAt = op.receivedAt;
     arrival.restriction = this.restrictionOf(mayBeStale);
-    if (isJudged && this.classify(kind, arrival) === Part.excess) return undefined;
-    if (!overload.isShedding || (isUpkeep(kind) && arrival.work === 0)) return arrival;
-    overload.count(arrival.flow, 1, receivedAt);
-    arrival.verdict = CHECK;
+    if (needsRoom) {
+      this.overload.count(arrival.flow, 1, op.receivedAt);
+      arrival.verdict = CHECK;
+    }
     return arrival;
   }
 
-  /** Call this with the status of the response to such a request. */
-  responded({ flow, upkeep, work }: Arrival, kind: number, status: number): void {
-    if (status === MISS_STATUS) this.httpMissAt = this.overload.settings.clock.now();
-    if (upkeep + work > 0) flow.misses.responded(kind, status);
-  }
-
   /**
-   * Returns `full` if the caps leave no room for the batch, or undefined if it must wait. A batch that has nothing
-   * but upkeep never waits.
+   * A batch can't be split, so it waits as a whole: as upkeep if it has nothing else, and otherwise as new work.
+   *
+   * @param kinds of its items
+   * @param take is called now or after the wait, unless this returns `full`, because the caps leave no room
    */
-  verdictOfBatch(flow: WorkFlow, count: number, upkeep: number, now: number): Verdict | 'full' | undefined {
-    if (this.connections.full(count, upkeep > 0 ? Kind.release : Kind.acquire)) return 'full';
-    if (upkeep === count) return CHECK;
-    this.overload.count(flow, count - upkeep, now);
-    return this.connections.full(count)
-      ? shedFor('open_requests')
-      : this.overload.decide(flow, count - upkeep);
+  submitBatch({ flow, receivedAt }: Arrival, kinds: readonly number[], take: Waiting['take']): 'full' | void {
+    const { overload } = this;
+    const count = kinds.length;
+    const work = count - kinds.filter(isUpkeep).length;
+    const hasUpkeep = work < count;
+    if (this.connections.full(count, hasUpkeep ? Kind.release : Kind.acquire)) return 'full';
+    if (work > 0) overload.count(flow, work, receivedAt);
+    if (hasUpkeep) overload.count(flow.upkeep, count - work, receivedAt);
+    const queue = work > 0 ? flow : flow.upkeep;
+    const verdict = overload.decide(queue, count, hasUpkeep);
+    if (verdict !== undefined) return take(verdict);
+    const hasRenewal = kinds.some(isRenewal);
+    // The items have been validated, so their number bounds their size.
+    overload.hold(queue, { count, size: 0, receivedAt, hasUpkeep, hasRenewal, next: undefined, take });
   }
 
   /** For a WebSocket's handshake. Its rate is no reason, because the client may have locks to renew. */
@@ -221,7 +218,8 @@ export class Gate {
     return { code: 'quota_exceeded', detail };
   }
 
-  private isFull(kind: number, { socketOpen, uncounted }: Arrival): boolean {
-    return socketOpen > boundFor(kind, LIMITS.socketRequestsMax) || this.connections.full(uncounted, kind);
+  private isFull(kind: number, { socketOpen, opens }: Arrival): boolean {
+    const more = opens === 'afterGate' ? 1 : 0;
+    return socketOpen > boundFor(kind, LIMITS.socketRequestsMax) || this.connections.full(more, kind);
   }
 }

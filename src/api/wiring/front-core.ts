@@ -279,7 +279,7 @@ export class FrontCore {
     for (;;) {
       const passedMs = clock.now() - from;
       this.connections.closeWhenIdle(passedMs > LIMITS.closeGraceMs);
-      if (this.connections.open === 0) return this.routing.drained();
+      if (this.connections.open + this.overload.queued === 0) return this.routing.drained();
       if (passedMs >= timeoutMs) return;
       await sleep(clock, POLL_MS);
     }

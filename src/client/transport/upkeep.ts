@@ -1,6 +1,6 @@
 /**
- * Separates upkeep from new work. A busy server makes new work wait for its turn, but executes a frame or batch of
- * only renewals, keep-alives and releases at once.
+ * Separates upkeep from new work. A busy server makes new work wait for its turn, but serves a frame or batch of
+ * only renewals, keep-alives and releases first.
  */
 import * as Op from '../protocol/ops.ts';
 import type { Call } from './call.ts';

@@ -78,7 +78,8 @@ export class LinkBacklog {
     const open = forwards.count - forwards.attachedCount;
     const underWay = Math.max(0, this.distanceMs - NEARBY_MS) * LIMITS.forwardsPerMs;
     const unread = Math.min(open, (this.sent - report.read) >>> 0);
-    const share = (open * report.senders) / LIMITS.backlogOpsMax;
+    // The owner's own callers count as one more sender. They stop at the bound, so links could otherwise lock them out.
+    const share = (open * (report.senders + 1)) / LIMITS.backlogOpsMax;
     return Math.max(unread / (windowOf(report.senders) + underWay), Math.min(report.fill, share));
   }
 

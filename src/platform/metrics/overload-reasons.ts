@@ -4,7 +4,6 @@ export const OVERLOAD_REASONS = [
   'queue_timeout',
   'worker_busy',
   'before_renewal',
-  'repeated_renewal',
   'closing',
   'stall',
   'open_requests',

@@ -4,7 +4,6 @@ import fc from 'fast-check';
 import { Registry } from 'prom-client';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { Limits } from '../../../src/platform/config/limit-relations.ts';
-import { LIMITS } from '../../../src/platform/limits.ts';
 import { addOverloadMetrics } from '../../../src/platform/metrics/overload.ts';
 import { Kind, PING } from '../../../src/platform/op.ts';
 import { until } from '../../../harness/patience.ts';
@@ -128,9 +127,7 @@ describe.each(Object.keys(SOCKETS))('on a %s socket', (protocol) => {
   });
 
   test('the requests for each lock take effect in order, however their frames are split', async () => {
-    const rig = await busyRig({ missesMax: Infinity, lightOpsMax: 2 });
-    // This upkeep finds no claim, so it would be rejected whenever the worker happens to be full.
-    vi.spyOn(rig.front.core.overload.flows.excess, 'rejectionOf').mockReturnValue(undefined);
+    const rig = await busyRig({ lightOpsMax: 2 });
     const socket = await SOCKETS[protocol](rig);
     rig.worker.speak();
     await until(() => rig.front.connections.open === 0);
@@ -153,7 +150,7 @@ describe.each(Object.keys(SOCKETS))('on a %s socket', (protocol) => {
   });
 
   test('when too much waits, only new work is shed, and its caller is reported', async () => {
-    const rig = await busyRig({ queuedOpsMax: 0 });
+    const rig = await busyRig({ queuedOpsMax: 1 });
     const { overload } = rig.front.core;
     const socket = await SOCKETS[protocol](rig);
     socket.send(
@@ -175,28 +172,72 @@ describe.each(Object.keys(SOCKETS))('on a %s socket', (protocol) => {
     expect(await registry.metrics()).toContain('holdfast_admission_state{state="shedding"} 1');
   });
 
-  test.each(['release', 'renew'] as const)(
-    'if every other %s fails, the next ones need room, but the other kind of upkeep does not',
-    async (op) => {
-      const rig = await busyRig({ backlogOpsMax: 1_000, queuedOpsMax: 0 });
-      const { flows, settings } = rig.front.core.overload;
-      // However slow the test is, no 410 lapses.
-      vi.spyOn(flows.excess, 'sweep').mockReturnValue();
-      rig.worker.speak();
+  test('upkeep without room waits, whether it comes alone, before new work or among it', async () => {
+    const rig = await busyRig({ renewalWaitMs: 0, upkeepShareOps: 0 });
+    const socket = await SOCKETS[protocol](rig);
+    const order: number[] = [];
+    rig.worker.onOp = ({ kind }) => order.push(kind);
+    socket.send({ id: 1, op: 'renew', name: 'a' });
+    socket.send({ id: 2, op: 'get', name: 'a' }, { id: 3, op: 'renew', name: 'a' });
+    await until(() => queued(rig) === 3);
+    const { overload } = rig.front.core;
+    overload.sweep(overload.settings.clock.now());
+    expect([queued(rig), rig.front.connections.open]).toEqual([3, 2]);
+    rig.worker.speak();
+    expect(await socket.statuses(3)).toEqual({ 1: 200, 2: 200, 3: 200 });
+    expect(order.slice(2)).toEqual([Kind.renew, Kind.get, Kind.renew]);
+  });
+
+  test("new work with room doesn't pass its socket's upkeep, nor force it through", async () => {
+    const rig = await busyRig({ upkeepShareOps: 0, lightOpsMax: 1 });
+    const socket = await SOCKETS[protocol](rig);
+    socket.send(...[1, 2, 3].map((id): Request => ({ id, op: 'release', name: 'b' })));
+    socket.send({ id: 4, op: 'acquire', name: 'b', lockToken: randomUUID() });
+    await until(() => queued(rig) === 4);
+    const { overload } = rig.front.core;
+    await new Promise<void>((resolve) => overload.settings.clock.after(10, resolve));
+    expect([queued(rig), rig.front.connections.open]).toEqual([4, 2]);
+    rig.worker.speak();
+    expect(await socket.statuses(4)).toMatchObject({ 1: 204, 4: 201 });
+  });
+
+  test('the releases among new work that is shed wait for room', async () => {
+    const rig = await busyRig({ queuedOpsMax: 1, upkeepShareOps: 0 });
+    const socket = await SOCKETS[protocol](rig);
+    socket.send({ id: 1, op: 'get', name: 'b' }, { id: 2, op: 'release', name: 'b' });
+    await until(() => rig.front.core.overload.isShedding);
+    expect(rig.front.connections.open).toBe(2);
+    rig.worker.speak();
+    expect(await socket.statuses(2)).toEqual({ 1: 503, 2: 204 });
+  });
+
+  test('when too much upkeep waits, the socket with the most loses its oldest', async () => {
+    const rig = await busyRig({ queuedOpsMax: 2, upkeepShareOps: 0 });
+    const [light, heavy] = [await SOCKETS[protocol](rig), await SOCKETS[protocol](rig)];
+    light.send({ id: 1, op: 'renew', name: 'a' });
+    await until(() => queued(rig) === 1);
+    for (const id of [1, 3])
+      heavy.send({ id, op: 'renew', name: 'b' }, { id: id + 1, op: 'renew', name: 'b' });
+    expect(await heavy.statuses(2)).toEqual({ 1: 503, 2: 503 });
+    rig.worker.speak();
+    expect([await light.statuses(1), await heavy.statuses(2)]).toEqual([{ 1: 200 }, { 3: 200, 4: 200 }]);
+  });
+
+  test.each(['closes', 'is told that the process stops'])(
+    'if it %s, its upkeep still needs room',
+    async (event) => {
+      const rig = await busyRig({ upkeepShareOps: 0 });
       const socket = await SOCKETS[protocol](rig);
-      for (let i = 0; i < 2 * LIMITS.missesMax; i++) {
-        socket.send(
-          { id: 1, op: 'acquire', name: `c${i}` },
-          { id: 2, op, name: `c${i}` },
-          { id: 3, op, name: 'x' },
-        );
-        expect(await socket.statuses(3)).toMatchObject({ 1: 201, 3: 410 });
-      }
-      vi.spyOn(settings.backlogs, 'shareFilledTo').mockReturnValue(1);
-      vi.spyOn(settings.backlogs, 'fillAt').mockReturnValue(LIMITS.upkeepHeadroom);
-      const misses = Array.from({ length: 20 }, (_, id) => ({ id, op, name: `x${id}` }));
-      socket.send(...misses, { id: 20, op: op === 'renew' ? 'release' : 'renew', name: 'a' });
-      expect(await socket.statuses(21)).toMatchObject({ 19: 503, 20: op === 'renew' ? 204 : 200 });
+      if (event !== 'closes') rig.front.core.rejectClients();
+      socket.send({ id: 1, op: 'acquire', name: 'c' }, { id: 2, op: 'release', name: 'b' });
+      await until(() => queued(rig) > 0);
+      socket.client.ws.terminate();
+      await until(() => rig.front.sockets === 0);
+      await new Promise<void>((resolve) => rig.front.core.overload.settings.defer(resolve));
+      expect(rig.front.connections.open).toBe(2);
+      rig.worker.speak();
+      await until(() => !rig.worker.held.has('b') && rig.front.connections.open + queued(rig) === 0);
+      expect([...rig.worker.held.keys()]).toEqual(['a']);
     },
   );
 
@@ -248,8 +289,30 @@ describe('over HTTP', () => {
     ]);
   });
 
+  test('a batch of upkeep waits if upkeep has filled the worker', async () => {
+    const rig = await busyRig({ upkeepShareOps: 0 });
+    const released = batch(rig, RELEASE);
+    await until(() => queued(rig) === 1);
+    rig.worker.speak();
+    expect((await released).body.results).toMatchObject([{ status: 204 }]);
+  });
+
+  test('a process that stops responds to the upkeep that waits', async () => {
+    const rig = await busyRig();
+    const { core } = rig.front;
+    rig.worker.speak();
+    await until(() => rig.front.connections.open === 0);
+    const fullShare = vi.spyOn(core.backlogs, 'shareFilledTo').mockReturnValue(1);
+    const released = batch(rig, RELEASE);
+    await until(() => queued(rig) === 1);
+    const leftBehind = core.drain(600_000).then(() => queued(rig));
+    fullShare.mockRestore();
+    expect(await leftBehind).toBe(0);
+    expect((await released).body.results).toMatchObject([{ status: 204 }]);
+  });
+
   test('while shedding, new work for a full worker is rejected, and upkeep is not', async () => {
-    const rig = await busyRig({ queuedOpsMax: 0 });
+    const rig = await busyRig({ queuedOpsMax: 1 });
     const mixed = batch(rig, { op: 'acquire', name: 'c' }, RELEASE);
     await until(() => rig.front.core.overload.isShedding);
     expect(await call(rig, 'POST', fresh(), {})).toMatchObject({ status: 503, body: { code: 'overloaded' } });

@@ -3,7 +3,6 @@ import { Client as HttpConnection } from 'undici';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import { checkKeysFile, makeKey } from '../../../src/platform/config/access/keys.ts';
 import { Authenticator } from '../../../src/api/identity/auth.ts';
-import { LIMITS } from '../../../src/platform/limits.ts';
 import { until } from '../../../harness/patience.ts';
 import { Kind } from '../../../src/platform/op.ts';
 import { call, expectProblem, expectQuiet, fresh, TOKEN, withToken } from '../rig/calls.ts';
@@ -119,14 +118,10 @@ describe('rate limits', () => {
     });
 
     test('HTTP: can still renew, keep alive and release, but not force', async () => {
-      const headers = { ...bearer(one), ...withToken };
+      const headers = { ...bearer(one), ...withToken, 'holdfast-session-id': sessionId };
       const statuses = [];
       for (const method of ['PUT', 'DELETE']) {
-        for (const path of [
-          '/v1/locks/leader?force=true&reason=x',
-          '/v1/locks/leader',
-          `/v1/sessions/${sessionId}`,
-        ])
+        for (const path of ['/v1/locks/leader?force=true&reason=x', '/v1/locks/leader', '/v1/sessions'])
           statuses.push((await call(rig, method, path, undefined, headers)).status);
       }
       expect(statuses).toEqual([429, 200, 200, 429, 204, 204]);
@@ -173,36 +168,13 @@ describe('rate limits', () => {
       };
     }
 
-    test.each(TRANSPORTS)(
-      '%s: upkeep that keeps finding no claim is limited, until some succeeds',
-      async (transport) => {
-        const send = await senderOver(transport);
-        const missUntilLimited = async (op: 'renew' | 'release'): Promise<void> => {
-          let misses = 0;
-          while (misses < 1_000 && (await send(op, 'unknown')) === 410) misses++;
-          expect(misses).toBeGreaterThanOrEqual(LIMITS.missesMax);
-          expect(misses).toBeLessThan(1_000);
-        };
-        await missUntilLimited('release');
-        for (let i = 0; i < 20; i++) expect(await send('renew', 'leader')).toBe(200);
-        await until(async () => (await send('release', 'leader')) === 204, { interval: 100 });
-        await missUntilLimited('release');
-        await missUntilLimited('renew');
-        socket?.ws.close();
-        await until(() => rig.front.sockets === 0);
-      },
-    );
-
-    test.each(['HTTP', 'batch'])(
-      "%s: one connection's failed renewals don't limit another's",
-      async (transport) => {
-        const [failing, holder] = [await senderOver(transport), await senderOver(transport)];
-        for (let i = 0; i < 3; i++) {
-          while ((await failing('renew', 'unknown')) === 410);
-          expect(await holder('renew', 'leader')).toBe(200);
-        }
-      },
-    );
+    test.each(TRANSPORTS)('%s: upkeep that finds no claim costs it no lock', async (transport) => {
+      const send = await senderOver(transport);
+      for (let i = 0; i < 100; i++) expect(await send('renew', 'unknown')).toBe(410);
+      expect([await send('renew', 'leader'), await send('release', 'leader')]).toEqual([200, 204]);
+      socket?.ws.close();
+      await until(() => rig.front.sockets === 0);
+    });
 
     test('can renew and release with the name in the body', async () => {
       expectProblem(await call(rig, 'POST', '/v1/acquire', claim, bearer(one)), 'rate_limited');

@@ -10,7 +10,7 @@ import { BacklogReporter, LinkBacklog } from '../../../src/cluster/peers/backlog
 import { NOBODY } from '../../../src/cluster/routing/local-ownership.ts';
 import { SlotLocator } from '../../../src/cluster/routing/slot-locator.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
-import { isRenewal, isUpkeep, Kind, Op } from '../../../src/platform/op.ts';
+import { isUpkeep, Kind, Op } from '../../../src/platform/op.ts';
 import { WorkState } from '../../../src/worker/channel/work-state.ts';
 import type { TermInfo } from '../../../src/worker/channel/messages.ts';
 
@@ -356,7 +356,6 @@ export class Caller {
         count,
         size: 0,
         receivedAt,
-        hasRenewal: isRenewal(kind),
         next: undefined,
         take,
       });

@@ -90,7 +90,8 @@ export class Backlogs {
       if (link.fill >= fill) filled++;
     }
     const isRecovering = this.isAfterOutage && (this.lacksOwner || up < added.length + peers.backlogs.size);
-    const countsOpen = best !== WorkState.working || isRecovering;
+    // Ops for a shard that stays down must not hold up a light caller's renewals on the shards that are back.
+    const countsOpen = best !== WorkState.working || (isRecovering && fill < LIMITS.upkeepHeadroom);
     if (countsOpen && connections.open >= fill * LIMITS.stalledOpsMax) return 1;
     return up > 0 ? filled / up : 0;
   }

@@ -2,16 +2,17 @@
  * Ranks callers by their demand, so that light ones are served first. Each connection has two flows, its new work and
  * its upkeep, which are measured and queued apart. Shed requests count too, so a caller that backs off is served sooner.
  */
-import { crc32 } from 'node:zlib';
 import { LIMITS } from '../../../platform/limits.ts';
 import type { OverloadReason } from '../../../platform/metrics/overload-reasons.ts';
+import { isUpkeep } from '../../../platform/op.ts';
 import { Demand, RecentCallers } from '../../../platform/tables/demand.ts';
-import { ExcessUpkeep, Misses } from './upkeep.ts';
 
-/** What to do with the new work among some requests. Their upkeep passes, unless it is in excess (upkeep.ts). */
+/** What to do with some requests. */
 export interface Verdict {
-  /** `check` admits the ops whose destinations have room. `hurry` lets them use the room of upkeep too. */
-  readonly action: 'admit' | 'check' | 'hurry' | 'shed';
+  /**
+   * `check` rejects the new work whose destination has no room, and `shed` all new work. Only `shedAll` rejects upkeep.
+   */
+  readonly action: 'admit' | 'check' | 'shed' | 'shedAll';
   /** Reported for the ops that are rejected. */
   readonly reason: OverloadReason;
 }
@@ -19,8 +20,16 @@ export interface Verdict {
 /** Only the caps can still reject these. */
 export const ADMIT: Verdict = { action: 'admit', reason: 'open_requests' };
 export const CHECK: Verdict = { action: 'check', reason: 'worker_busy' };
-export const HURRY: Verdict = { action: 'hurry', reason: 'before_renewal' };
 export const shedFor = (reason: OverloadReason): Verdict => ({ action: 'shed', reason });
+export const shedAllFor = (reason: OverloadReason): Verdict => ({ action: 'shedAll', reason });
+
+/** Whether the verdict rejects every op of this kind. */
+export function sheds({ action }: Verdict, kind: number): boolean {
+  return action === 'shedAll' || (action === 'shed' && !isUpkeep(kind));
+}
+
+/** A caller's turn. Its responses can then share a write. */
+export const TURN_OPS = 256;
 
 /** A frame or batch that waits for admission. */
 export interface Waiting {
@@ -28,8 +37,12 @@ export interface Waiting {
   readonly count: number;
   readonly size: number;
   readonly receivedAt: number;
-  readonly hasRenewal: boolean;
+  /** Whether new work has upkeep among it, and renewals in particular. */
+  readonly hasUpkeep?: boolean;
+  readonly hasRenewal?: boolean;
   next: Waiting | undefined;
+  /** Called when new work leaves its queue. It may still have to follow upkeep before it is taken. */
+  dequeued?(): void;
   take(verdict: Verdict): void;
 }
 
@@ -76,58 +89,100 @@ class Rate {
 }
 
 export class Flow {
-  readonly queue: 'upkeep' | 'work' = 'upkeep';
-  /** The flow whose earlier requests go first: an acquire must not overtake the release before it. */
-  readonly upkeep: Flow | undefined = undefined;
-  /** Its waiting requests, oldest first, and how many of these frames have renewals (waiting-flows.ts). */
+  /** Its waiting requests, oldest first, and their number. */
   first: Waiting | undefined = undefined;
-  last: Waiting | undefined = undefined;
-  renewals = 0;
-  isInLine = false;
+  ops = 0;
+  private last: Waiting | undefined = undefined;
   private readonly own = new Rate();
-  private readonly group: Rate | undefined;
+  private readonly groupRate: Rate | undefined;
 
-  constructor(group?: Rate) {
-    this.group = group;
+  constructor(groupRate?: Rate) {
+    this.groupRate = groupRate;
   }
 
   /** Lower ranks are served first. The demand of the group decides, and then that of the connection. */
   get rank(): number {
-    return (this.group ?? this.own).level * LEVELS + this.own.level;
+    return (this.groupRate ?? this.own).level * LEVELS + this.own.level;
   }
 
   get isLight(): boolean {
-    return (this.group ?? this.own).recent.value <= LIMITS.lightCallerRate;
+    return (this.groupRate ?? this.own).recent.value <= LIMITS.lightCallerRate;
   }
 
   count(requests: number, now: number, isCalm: boolean): void {
     this.own.add(requests, now, isCalm);
-    this.group?.add(requests, now, isCalm);
+    this.groupRate?.add(requests, now, isCalm);
+  }
+
+  push(requests: Waiting): void {
+    if (this.last === undefined) this.first = requests;
+    else this.last.next = requests;
+    this.last = requests;
+    this.ops += requests.count;
+  }
+
+  shift(): Waiting {
+    const requests = this.first!;
+    this.first = requests.next;
+    if (this.first === undefined) this.last = undefined;
+    this.ops -= requests.count;
+    return requests;
+  }
+}
+
+/** The upkeep of a connection. */
+export class UpkeepFlow extends Flow {
+  readonly group: string;
+  /** Its position while it waits (waiting-upkeep.ts). */
+  line = 0;
+  credit = 0;
+  weight = 0;
+
+  constructor(group: string) {
+    super();
+    this.group = group;
   }
 }
 
 /** The new work of a connection. */
 export class WorkFlow extends Flow {
   readonly name: FlowName;
-  override readonly queue = 'work';
-  override readonly upkeep = new Flow();
-  readonly misses: Misses;
+  readonly upkeep: UpkeepFlow;
+  /** How many of its waiting frames have renewals, and whether it has a position (waiting-flows.ts). */
+  renewals = 0;
+  isInLine = false;
 
-  constructor(name: FlowName, excess?: ExcessUpkeep, group?: Rate) {
-    super(group);
-    this.misses = new Misses(excess);
+  constructor(name: FlowName, groupRate?: Rate) {
+    super(groupRate);
     this.name = name;
+    this.upkeep = new UpkeepFlow(groupKeyOf(name));
+  }
+}
+
+/** The ops of light callers that are admitted without room, between two sweeps. */
+export class LightAllowance {
+  private ops = 0;
+
+  take(flow: Flow, count: number): boolean {
+    // Each connection of a flood may be light. Those can't use up the share of callers that ask no more than usual.
+    const opsMax = flow.rank === 0 ? 2 * LIMITS.lightOpsMax : LIMITS.lightOpsMax;
+    if (!flow.isLight || this.ops + count > opsMax) return false;
+    this.ops += count;
+    return true;
+  }
+
+  sweep(): void {
+    this.ops = 0;
   }
 }
 
 export class Flows {
-  readonly excess = new ExcessUpkeep();
   private readonly groups = new RecentCallers<Rate>();
   private readonly overHttp = new RecentCallers<WorkFlow>();
 
   /** A WebSocket keeps its flow for as long as it is open. */
   ofSocket(name: FlowName): WorkFlow {
-    return name.principal === '' ? new WorkFlow(name, this.excess) : this.inGroup(name);
+    return name.principal === '' ? new WorkFlow(name) : this.inGroup(name);
   }
 
   /** An HTTP connection has only one open request, so a heavy caller opens many. They always form a group. */
@@ -136,19 +191,9 @@ export class Flows {
     return this.overHttp.get(key, () => this.inGroup({ principal, address, connection: 'http' }));
   }
 
-  /**
-   * Stands in for an HTTP connection where the listener reports no ports, and some connection of the `shared` flow
-   * keeps finding no claim. Each claim is then judged by its own responses, so that the others keep their locks.
-   */
-  ofClaim(shared: WorkFlow, claim: string): WorkFlow {
-    const flow = this.ofHttp(shared.name.principal, shared.name.address, -1 - crc32(claim));
-    flow.misses.parent = shared.misses;
-    return flow;
-  }
-
   private inGroup(name: FlowName): WorkFlow {
     const group = this.groups.get(groupKeyOf(name), () => new Rate());
-    return new WorkFlow(name, this.excess, group);
+    return new WorkFlow(name, group);
   }
 }
 

@@ -23,11 +23,16 @@ export class LoadState {
     this.requestTimeoutMs = requestTimeoutMs;
   }
 
-  /** How long a request may wait, unless it is being shed. */
+  /** How long new work may wait, unless it is being shed. */
   get patienceMs(): number {
     return this.name === 'outage' || this.name === 'recovering'
       ? (this.requestTimeoutMs * 7) / 8
       : this.usualPatienceMs;
+  }
+
+  /** Longer, because a rejected renewal loses its position, and may come back too late. */
+  get upkeepPatienceMs(): number {
+    return Math.max(this.patienceMs, (this.requestTimeoutMs * 3) / 4);
   }
 
   private get usualPatienceMs(): number {

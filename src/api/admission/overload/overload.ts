@@ -9,8 +9,9 @@
  * New work waits for up to 4 s, or 7 s in `outage` and `recovering`. In `shedding` little of it waits, for 0.1 s, and
  * ops for a full destination are rejected one by one, so that a slow shard delays no other. load-state.ts has the times.
  *
- * Upkeep has its own queue, which is served first and may fill each bound further than new work can. In every state,
- * a renewal leaves either queue after LIMITS.renewalWaitMs.
+ * Upkeep has its own queue (waiting-upkeep.ts), which is served first and may fill each bound further than new work can.
+ * It gets to a worker only where there is room for it: upkeep that leaves the queue of new work without room, because
+ * it is shed there or is a renewal that has waited for LIMITS.renewalWaitMs, moves to this queue.
  */
 import type { Routing } from '../../../cluster/routing/routing.ts';
 import type { Clock } from '../../../platform/clock.ts';
@@ -18,13 +19,24 @@ import { LIMITS } from '../../../platform/limits.ts';
 import type { Log } from '../../../platform/log.ts';
 import type { OverloadReason } from '../../../platform/metrics/overload-reasons.ts';
 import type { OverloadState } from '../../../platform/metrics/overload.ts';
-import type { Op } from '../../../platform/op.ts';
+import { isUpkeep, type Op } from '../../../platform/op.ts';
 import type { Backlogs } from './backlogs.ts';
 import type { Flow, Verdict, Waiting, WorkFlow } from './flows.ts';
-import { ADMIT, CHECK, Flows, HURRY, shedFor } from './flows.ts';
+import {
+  ADMIT,
+  CHECK,
+  Flows,
+  LightAllowance,
+  shedAllFor,
+  shedFor,
+  sheds,
+  TURN_OPS,
+  UpkeepFlow,
+} from './flows.ts';
 import { LoadState } from './load-state.ts';
 import { ShedReport } from './shed-report.ts';
 import { WaitingFlows } from './waiting-flows.ts';
+import { WaitingUpkeep } from './waiting-upkeep.ts';
 
 export interface OverloadSettings {
   readonly routing: Pick<Routing, 'locator' | 'countError'>;
@@ -38,8 +50,6 @@ export interface OverloadSettings {
 
 /** A worker's backlog shrinks without a message, so it is polled while frames wait. */
 const POLL_MS = 2;
-/** A caller's turn. Its responses can then share a write. */
-const QUANTUM_OPS = 256;
 /** In one sweep. A process that sheds takes only a turn's worth at a time, or light callers would wait for it. */
 const EXPIRED_OPS_MAX = 32_768;
 
@@ -48,8 +58,9 @@ export class Overload {
   readonly report: ShedReport;
   readonly load: LoadState;
   readonly settings: OverloadSettings;
-  private readonly work = new WaitingFlows({ headroom: (isLighter) => (isLighter ? 2 : 1), isShed: true });
-  private readonly upkeep = new WaitingFlows({ headroom: () => this.flows.excess.headroom, isShed: false });
+  private readonly work = new WaitingFlows();
+  private readonly upkeep = new WaitingUpkeep();
+  private readonly lightUpkeep = new LightAllowance();
   /** Ops admitted in this event-loop turn. */
   private turnOps = 0;
   /** Since the last sweep. */
@@ -65,7 +76,7 @@ export class Overload {
     this.drain();
     if (!this.isShedding) return;
     const opsMax = Math.max(LIMITS.shedQueuedOpsMax, this.work.ops - LIMITS.turnOpsMax);
-    if (this.work.ops > opsMax) this.shed(this.work, 'queue_full', () => this.work.ops > opsMax);
+    if (this.work.ops > opsMax) this.shedWork('queue_full', () => this.work.ops > opsMax);
   };
 
   constructor(settings: OverloadSettings) {
@@ -82,7 +93,7 @@ export class Overload {
     return this.load.name === 'shedding';
   }
 
-  private get queued(): number {
+  get queued(): number {
     return this.work.ops + this.upkeep.ops;
   }
 
@@ -94,35 +105,57 @@ export class Overload {
   }
 
   count(flow: Flow, requests: number, now: number): void {
-    flow.count(requests, now, this.work.isCalm);
+    flow.count(requests, now, this.work.isCalm && this.upkeep.ops === 0);
   }
 
   /** Decides on requests that have just arrived and been counted. If undefined, the caller must pass them to `hold`. */
-  decide(flow: Flow, count: number): Verdict | undefined {
-    const isNext = flow.upkeep?.first === undefined && this[flow.queue].isAhead(flow);
-    return isNext ? this.reserve(flow, count) : undefined;
+  decide(flow: WorkFlow | UpkeepFlow, count: number, hasUpkeep = false): Verdict | undefined {
+    if (flow instanceof UpkeepFlow) return this.admitsUpkeep(flow, count) ? ADMIT : undefined;
+    const isNext = flow.upkeep.first === undefined && this.work.isAhead(flow);
+    return isNext ? this.reserve(flow, count, !hasUpkeep) : undefined;
   }
 
-  hold(flow: Flow, requests: Waiting): void {
-    const queue = this[flow.queue];
-    const wasOverfull = queue.isOverfull;
-    queue.add(flow, requests);
+  hold(flow: WorkFlow | UpkeepFlow, requests: Waiting): void {
+    const { work, upkeep, settings } = this;
     this.pollLater();
-    if (queue.isOverfull && !wasOverfull)
-      this.settings.defer(() => this.shed(queue, 'queue_full', () => queue.isOverfull));
+    if (flow instanceof UpkeepFlow) {
+      const wasOverfull = upkeep.isOverfull;
+      upkeep.add(flow, requests);
+      if (upkeep.isOverfull && !wasOverfull)
+        settings.defer(() => this.shedUpkeep('queue_full', () => upkeep.isOverfull));
+    } else {
+      const wasOverfull = work.isOverfull;
+      work.add(flow, requests);
+      if (work.isOverfull && !wasOverfull)
+        settings.defer(() => this.shedWork('queue_full', () => work.isOverfull));
+    }
   }
 
   /** Applies a verdict to one op. If false, the caller responds with `overloaded`. */
   admits(op: Op, flow: WorkFlow, verdict: Verdict): boolean {
-    const reason = verdict === ADMIT ? undefined : this.rejectionOf(op, flow, verdict);
-    if (reason !== undefined) this.report.countOp(op.kind, reason, flow.name);
-    return reason === undefined;
+    if (verdict === ADMIT) return true;
+    const needsRoom = verdict.action === 'check' && !isUpkeep(op.kind);
+    if (needsRoom ? this.hasRoomFor(op, flow) : !sheds(verdict, op.kind)) return true;
+    this.report.countOp(op.kind, verdict.reason, flow.name);
+    return false;
   }
 
-  /** Sheds what waits, of one caller or of all. */
+  /** Sheds the new work that waits, of one caller or of all. */
   shedWaiting(flow?: WorkFlow): void {
-    for (const one of flow ? [flow.upkeep, flow] : [...this.upkeep.all(), ...this.work.all()])
+    for (const one of flow ? [flow] : this.work.all())
       while (one.first !== undefined) this.serve(one, shedFor('closing'));
+  }
+
+  /** Calls `run` once the upkeep that the flow has sent so far no longer waits. */
+  afterUpkeep({ upkeep }: WorkFlow, run: () => void): void {
+    if (upkeep.first === undefined) return run();
+    this.hold(upkeep, {
+      count: 1,
+      size: 0,
+      receivedAt: this.settings.clock.now(),
+      next: undefined,
+      take: run,
+    });
   }
 
   /** Called at least ten times per second. */
@@ -133,30 +166,31 @@ export class Overload {
       areAllWorking && work.ops > LIMITS.shedQueuedOpsMax && work.hasOlder(now - LIMITS.shedAgeMs);
     load.update({ isOutage, hasShed, isQueueing: this.queued > 0, longQueueOps: isLong ? work.ops : 0 }, now);
     [this.sweptAt, this.hasShed] = [now, false];
-    for (const queue of [upkeep, work]) {
-      queue.sweep();
-      for (const flow of queue.all())
-        while (flow.renewals > 0 && flow.first!.receivedAt <= now - LIMITS.renewalWaitMs)
-          this.serve(flow, HURRY);
-      const oldest = now - (this.isShedding && queue.policy.isShed ? LIMITS.shedAgeMs : load.patienceMs);
-      const opsMin = queue.ops - (this.isShedding ? LIMITS.turnOpsMax : EXPIRED_OPS_MAX);
-      this.shed(queue, 'queue_timeout', ({ receivedAt }) => receivedAt < oldest && queue.ops > opsMin);
-    }
-    this.flows.excess.sweep(now);
+    for (const one of [upkeep, this.lightUpkeep, work]) one.sweep();
+    const upkeepOpsMin = upkeep.ops - EXPIRED_OPS_MAX;
+    this.shedUpkeep('queue_timeout', (first) => this.isUpkeepTooOld(first) && upkeep.ops > upkeepOpsMin);
+    for (const flow of work.all()) this.moveLateRenewals(flow, now);
+    const oldest = now - (this.isShedding ? LIMITS.shedAgeMs : load.patienceMs);
+    const opsMin = work.ops - (this.isShedding ? LIMITS.turnOpsMax : EXPIRED_OPS_MAX);
+    this.shedWork('queue_timeout', ({ receivedAt }) => receivedAt < oldest && work.ops > opsMin);
     this.report.sweep(now);
   }
 
-  private rejectionOf(op: Op, flow: WorkFlow, { action, reason }: Verdict): OverloadReason | undefined {
-    const isTrusted = flow.misses.trusts(op.kind);
-    if (!isTrusted && action === 'shed') return reason;
-    this.settings.routing.locator.locate(op);
-    const queue = isTrusted || action === 'hurry' ? this.upkeep : this.work;
-    if (this.settings.backlogs.fillAt(op.slot) < queue.headroomOf(flow)) return undefined;
-    if (isTrusted) return this.flows.excess.rejectionOf(op, flow.misses);
-    if (this.work.takeAllowance(flow, 1)) return undefined;
-    this.work.foundNoRoom(flow);
-    this.hasShed ||= action === 'check';
-    return reason;
+  /** A renewal takes the new work before it along, unless that would delay its connection's other renewals. */
+  private moveLateRenewals(flow: WorkFlow, now: number): void {
+    while (flow.renewals > 0 && flow.first!.receivedAt <= now - LIMITS.renewalWaitMs) {
+      const fits = flow.upkeep.ops < LIMITS.shedQueuedOpsMax;
+      this.followUpkeep(flow, this.dequeue(flow), fits ? ADMIT : shedFor('before_renewal'));
+    }
+  }
+
+  private hasRoomFor(op: Op, flow: WorkFlow): boolean {
+    const { work, settings } = this;
+    settings.routing.locator.locate(op);
+    if (settings.backlogs.fillAt(op.slot) < work.headroomOf(flow) || work.takeAllowance(flow, 1)) return true;
+    work.foundNoRoom(flow);
+    this.hasShed = true;
+    return false;
   }
 
   /** If the main thread is the bottleneck, no worker has a backlog. Short turns let it read all sockets anyway. */
@@ -169,35 +203,70 @@ export class Overload {
     this.turnOps += count;
   }
 
-  /** Takes room for `count` requests. Returns undefined if there is none. */
-  private reserve(flow: Flow, count: number): Verdict | undefined {
-    const queue = this[flow.queue];
-    const fullShare = this.fullShare(queue.headroomOf(flow));
-    const hasRoom = fullShare === 0 || queue.takeAllowance(flow, count);
-    if (!hasRoom && !(this.isShedding && queue.policy.isShed && fullShare <= 1 / 2)) return undefined;
+  /** Takes room for new work. Returns undefined if there is none. */
+  private reserve(flow: WorkFlow, count: number, mayCheck = true): Verdict | undefined {
+    const fullShare = this.fullShare(this.work.headroomOf(flow));
+    const hasRoom = fullShare === 0 || this.work.takeAllowance(flow, count);
+    if (!hasRoom && !(mayCheck && this.isShedding && fullShare <= 1 / 2)) return undefined;
     this.addToTurn(count);
     return hasRoom ? ADMIT : CHECK;
+  }
+
+  /** Takes room for upkeep that need not wait for a turn, or returns false. */
+  private admitsUpkeep(flow: UpkeepFlow, count: number): boolean {
+    if (flow.first !== undefined) return false;
+    const hasRoom = this.upkeep.isAhead(flow) && this.hasRoomForUpkeep(flow);
+    // Each connection of a flood may be light.
+    const isModest = flow.rank === 0 || this.upkeep.hasShare(flow.group);
+    if (!hasRoom && !(isModest && this.lightUpkeep.take(flow, count))) return false;
+    this.countUpkeep(flow, count);
+    return true;
+  }
+
+  private hasRoomForUpkeep({ group }: UpkeepFlow): boolean {
+    return this.fullShare(this.upkeep.headroomOf(group)) === 0;
+  }
+
+  private countUpkeep(flow: UpkeepFlow, count: number): void {
+    this.upkeep.countAdmitted(flow, count);
+    this.addToTurn(count);
+  }
+
+  private isUpkeepTooOld({ receivedAt }: Waiting): boolean {
+    return receivedAt < this.settings.clock.now() - this.load.upkeepPatienceMs;
   }
 
   private drain(): void {
     const { upkeep, work } = this;
     const { ops } = upkeep;
-    while (this.serveNext(upkeep));
+    if (ops > 0) upkeep.takeTurns((flow) => this.serveUpkeep(flow));
     // Otherwise a flood of upkeep would starve all new work.
     if (upkeep.ops > 0) work.owedOps += (ops - upkeep.ops) / 2;
-    while (this.serveNext(work));
+    while (this.serveNext());
     if (this.queued > 0) this.pollLater();
     // Timers don't run during a long turn (api/transports/listeners/turn.ts).
     const now = this.settings.clock.now();
     if (now - this.sweptAt > 2 * LIMITS.healthSampleMs) this.sweep(now);
   }
 
-  /** Gives the next caller its turn. Returns false if there is none, or no room. */
-  private serveNext(queue: WaitingFlows): boolean {
-    const flow = queue.next;
+  /** Serves the flow's first requests. Returns false if there is no room. */
+  private serveUpkeep(flow: UpkeepFlow): boolean {
+    const requests = flow.first!;
+    if (!this.hasRoomForUpkeep(flow)) return false;
+    // What has moved here can be older than the requests before it, so the sweep doesn't see it.
+    const isTooOld = this.isUpkeepTooOld(requests) && this.load.name !== 'outage';
+    this.upkeep.charge(flow);
+    this.countUpkeep(flow, requests.count);
+    this.take(this.upkeep.shift(flow), isTooOld ? shedAllFor('queue_timeout') : ADMIT);
+    return true;
+  }
+
+  /** Gives the next caller with new work its turn. Returns false if there is none, or no room. */
+  private serveNext(): boolean {
+    const flow = this.work.next;
     if (flow === undefined) return false;
     let served = 0;
-    while (flow.first !== undefined && served < QUANTUM_OPS) {
+    while (flow.first !== undefined && served < TURN_OPS) {
       const { count, receivedAt } = flow.first;
       // It could time out on its way, which costs far more than a rejection.
       const isTooOld = this.isShedding && receivedAt < this.sweptAt - this.load.patienceMs;
@@ -206,7 +275,7 @@ export class Overload {
       served += count;
       this.serve(flow, verdict);
     }
-    if (served > 0) queue.rotate(flow);
+    if (served > 0) this.work.rotate(flow);
     return served > 0;
   }
 
@@ -215,21 +284,52 @@ export class Overload {
     this.isPolling = true;
   }
 
-  /** Sheds each caller's oldest requests while they are in excess, beginning with the heaviest caller. */
-  private shed(queue: WaitingFlows, reason: OverloadReason, isExcess: (first: Waiting) => boolean): void {
-    // Only routing and the workers know which error an outage gives.
-    const verdict = reason === 'queue_timeout' && this.load.name === 'outage' ? ADMIT : shedFor(reason);
-    for (const flow of queue.all().reverse())
+  /** Sheds each caller's oldest new work while it is in excess, beginning with the heaviest caller. */
+  private shedWork(reason: OverloadReason, isExcess: (first: Waiting) => boolean): void {
+    const verdict = this.getsErrorOfOutage(reason) ? ADMIT : shedFor(reason);
+    for (const flow of this.work.all().reverse())
       while (flow.first !== undefined && isExcess(flow.first)) {
-        this.hasShed ||= queue.policy.isShed;
+        this.hasShed = true;
         this.serve(flow, verdict);
       }
   }
 
-  private serve(flow: Flow, verdict: Verdict): void {
-    const requests = this[flow.queue].shift(flow);
-    while (flow.upkeep?.first && flow.upkeep.first.receivedAt <= requests.receivedAt)
-      this.serve(flow.upkeep, CHECK);
+  /** Sheds each connection's oldest upkeep while it is in excess, beginning where the most waits. */
+  private shedUpkeep(reason: OverloadReason, isExcess: (first: Waiting) => boolean): void {
+    const verdict = this.getsErrorOfOutage(reason) ? ADMIT : shedAllFor(reason);
+    for (const flow of this.upkeep.all())
+      while (flow.first !== undefined && isExcess(flow.first)) this.take(this.upkeep.shift(flow), verdict);
+  }
+
+  /** Such requests are passed on, because only routing and the workers know which error an outage gives. */
+  private getsErrorOfOutage(reason: OverloadReason): boolean {
+    return reason === 'queue_timeout' && this.load.name === 'outage';
+  }
+
+  /** Takes the flow's first new work, unless it would pass its connection's upkeep, or has upkeep without room. */
+  private serve(flow: WorkFlow, verdict: Verdict): void {
+    const requests = this.dequeue(flow);
+    const isBehindUpkeep = flow.upkeep.first !== undefined && verdict.action !== 'shed';
+    if (isBehindUpkeep || (requests.hasUpkeep && verdict !== ADMIT))
+      this.followUpkeep(flow, requests, verdict);
+    else this.take(requests, verdict);
+  }
+
+  private dequeue(flow: WorkFlow): Waiting {
+    const requests = this.work.shift(flow);
+    requests.dequeued?.();
+    return requests;
+  }
+
+  /** Treats requests from the queue of new work as upkeep. Their `verdict` applies when they are taken. */
+  private followUpkeep({ upkeep }: WorkFlow, requests: Waiting, verdict: Verdict): void {
+    const { count, size, receivedAt } = requests;
+    if (this.admitsUpkeep(upkeep, count)) return this.take(requests, verdict);
+    const take = (late: Verdict): void => requests.take(late === ADMIT ? verdict : late);
+    this.hold(upkeep, { count, size, receivedAt, next: undefined, take });
+  }
+
+  private take(requests: Waiting, verdict: Verdict): void {
     try {
       requests.take(verdict);
     } catch (err) {

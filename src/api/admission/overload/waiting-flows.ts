@@ -1,41 +1,28 @@
 /**
- * The callers with waiting requests, ordered by rank. Callers of one rank take turns. Between the two lowest ranks
+ * The callers with waiting new work, ordered by rank. Callers of one rank take turns. Between the two lowest ranks
  * the older request goes first if they are neighbours, because equal callers can have either one.
  */
 import { LIMITS } from '../../../platform/limits.ts';
-import { type Flow, isMuchLighter, type Waiting } from './flows.ts';
+import { type Flow, isMuchLighter, LightAllowance, type Waiting, type WorkFlow } from './flows.ts';
 
 interface Line {
   readonly rank: number;
   /** A flow stays until it comes first, even if nothing of it waits any more. */
-  readonly flows: Flow[];
-}
-
-export interface QueuePolicy {
-  /** The multiple of each bound up to which a flow is admitted. It may be much lighter than one without room. */
-  headroom(isLighter: boolean): number;
-  /** Whether this queue starts the state `shedding`, and is kept short in it. */
-  readonly isShed: boolean;
+  readonly flows: WorkFlow[];
 }
 
 export class WaitingFlows {
-  readonly policy: QueuePolicy;
   /** The number and size of all waiting requests. */
   ops = 0;
   private bytes = 0;
   /** Ops that the next callers get, room or not. */
   owedOps = 0;
-  /** Ops of light callers that were admitted without room since the last sweep. */
-  private lightOps = 0;
+  private readonly allowance = new LightAllowance();
   /** The highest rank that found no room, since the last sweep and in the interval before. */
   private heaviest = 0;
   private heaviestBefore = 0;
   /** Sorted by rank. */
   private readonly lines: Line[] = [];
-
-  constructor(policy: QueuePolicy) {
-    this.policy = policy;
-  }
 
   get isOverfull(): boolean {
     return this.ops > LIMITS.queuedOpsMax || this.bytes > LIMITS.queuedBytesMax;
@@ -46,7 +33,7 @@ export class WaitingFlows {
   }
 
   /** The flow to serve next. */
-  get next(): Flow | undefined {
+  get next(): WorkFlow | undefined {
     const first = this.lineAt(0);
     const second = this.lineAt(1);
     if (first === undefined || second === undefined || isMuchLighter(first.rank, second.rank))
@@ -61,9 +48,10 @@ export class WaitingFlows {
     return flow.first === undefined && isMuchLighter(flow.rank, this.lineAt(0)!.rank);
   }
 
+  /** The multiple of each bound that the flow may fill: more if it is much lighter than one without room. */
   headroomOf(flow: Flow): number {
     const isLighter = !this.isCalm && isMuchLighter(flow.rank, Math.max(this.heaviest, this.heaviestBefore));
-    return this.policy.headroom(isLighter);
+    return isLighter ? 2 : 1;
   }
 
   foundNoRoom(flow: Flow): void {
@@ -72,16 +60,15 @@ export class WaitingFlows {
 
   /** Spends the allowance of light callers, or owed ops, on requests without room. False if neither covers them. */
   takeAllowance(flow: Flow, count: number): boolean {
-    // Each connection of a flood may be light. Those can't use up the share of callers that ask no more than usual.
-    const opsMax = flow.rank === 0 ? 2 * LIMITS.lightOpsMax : LIMITS.lightOpsMax;
-    if (flow.isLight && this.lightOps + count <= opsMax) this.lightOps += count;
-    else if (this.owedOps > 0) this.owedOps -= count;
-    else return false;
+    if (this.allowance.take(flow, count)) return true;
+    if (this.owedOps <= 0) return false;
+    this.owedOps -= count;
     return true;
   }
 
   sweep(): void {
-    [this.heaviestBefore, this.heaviest, this.lightOps, this.owedOps] = [this.heaviest, 0, 0, 0];
+    [this.heaviestBefore, this.heaviest, this.owedOps] = [this.heaviest, 0, 0];
+    this.allowance.sweep();
   }
 
   hasOlder(than: number): boolean {
@@ -89,14 +76,12 @@ export class WaitingFlows {
   }
 
   /** Lightest first. */
-  all(): Flow[] {
+  all(): WorkFlow[] {
     return this.lineAt(0) === undefined ? [] : this.lines.flatMap(({ flows }) => flows);
   }
 
-  add(flow: Flow, requests: Waiting): void {
-    if (flow.last === undefined) flow.first = requests;
-    else flow.last.next = requests;
-    flow.last = requests;
+  add(flow: WorkFlow, requests: Waiting): void {
+    flow.push(requests);
     if (requests.hasRenewal) flow.renewals++;
     this.foundNoRoom(flow);
     this.ops += requests.count;
@@ -104,10 +89,8 @@ export class WaitingFlows {
     if (!flow.isInLine) this.line(flow);
   }
 
-  shift(flow: Flow): Waiting {
-    const requests = flow.first!;
-    flow.first = requests.next;
-    if (flow.first === undefined) flow.last = undefined;
+  shift(flow: WorkFlow): Waiting {
+    const requests = flow.shift();
     if (requests.hasRenewal) flow.renewals--;
     this.ops -= requests.count;
     this.bytes -= requests.size;
@@ -115,7 +98,7 @@ export class WaitingFlows {
   }
 
   /** The flow has had its turn, and lines up again by its present rank. */
-  rotate(flow: Flow): void {
+  rotate(flow: WorkFlow): void {
     const index = this.lines.findIndex(({ flows }) => flows[0] === flow);
     if (index < 0) return;
     this.removeFirst(index);
@@ -129,7 +112,7 @@ export class WaitingFlows {
     return this.lines.at(index);
   }
 
-  private line(flow: Flow): void {
+  private line(flow: WorkFlow): void {
     const { lines } = this;
     const { rank } = flow;
     const at = lines.findLastIndex((line) => line.rank <= rank);

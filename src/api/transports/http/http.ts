@@ -200,7 +200,7 @@ export class Http {
     }
   }
 
-  /** Renewals and releases are left to the gate (api/admission/gate.ts), and a batch counts its own items. */
+  /** Renewals and releases are exempt (api/admission/gate.ts), and a batch counts its own items. */
   private countsTowardRate(
     { method, path, query }: Exchange,
     endpoint: Endpoint<Handler> | undefined,

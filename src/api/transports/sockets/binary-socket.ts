@@ -10,8 +10,7 @@
 import { codeOfWire, type ErrorCode } from '../../../platform/errors.ts';
 import { LIMITS } from '../../../platform/limits.ts';
 import { addRestore } from '../../../protocol/binary/trailers.ts';
-import { boundFor, isRenewal, Kind, Op, OpFlag, PING } from '../../../platform/op.ts';
-import { IntMap } from '../../../platform/tables/int-map.ts';
+import { boundFor, Kind, Op, OpFlag, PING } from '../../../platform/op.ts';
 import {
   OpResponse,
   RESPONSE_CODE_AT,
@@ -82,11 +81,6 @@ export class BinarySocket implements Connection, BinaryRequestHost {
   private readonly coordinated = new Map<number, BinaryRequest>();
   /** The ids of the watches among them, which have a bound of their own. */
   private readonly watches = new Set<number>();
-  /**
-   * Responses don't name their op. To keep the usual path free, the kinds of open renewals are recorded, by id, only
-   * after a 410. Any other 410 counts as that of a release.
-   */
-  private readonly renewals = new IntMap();
   /** Counters for detecting overdue requests: see `sweep`. */
   private received = 0;
   private responded = 0;
@@ -110,7 +104,7 @@ export class BinarySocket implements Connection, BinaryRequestHost {
   ) {
     this.context = context;
     this.writer = writer;
-    this.arrival = new Arrival(identity, flow, 0);
+    this.arrival = new Arrival(identity, flow, 'beforeGate');
     this.address = address;
     this.requestId = requestId;
     this.held = new HeldFrames(context, this.arrival, BINARY_FRAMES, (frame) => this.takeHeld(frame));
@@ -187,12 +181,9 @@ export class BinarySocket implements Connection, BinaryRequestHost {
 
   /** Sends the responses in [at, end) as one frame, and logs server errors. */
   private send({ bytes, view }: ResponseBytes, at: number, end: number): void {
-    const { misses } = this.arrival.flow;
     for (let next = at; next < end; next += view.getUint32(next, true)) {
       const status = view.getUint16(next + RESPONSE_STATUS_AT, true);
-      const kind = this.renewals.size > 0 && this.renewals.delete(view.getInt32(next + RESPONSE_ID_AT, true));
-      if (status < FAILURE_STATUS_MIN) misses.responded(kind || Kind.release, status);
-      else if (!this.context.failures.skips()) this.failed(view, next);
+      if (status >= FAILURE_STATUS_MIN && !this.context.failures.skips()) this.failed(view, next);
     }
     if (this.spans?.isEmpty === false) this.endSpans(this.spans, view, at, end);
     this.writer.send(bytes.subarray(at, end), true);
@@ -336,7 +327,6 @@ export class BinarySocket implements Connection, BinaryRequestHost {
     connections.open += count;
     arrival.socketOpen = this.open;
     const mayShed = gate.mayShed(arrival);
-    const hasMisses = arrival.flow.misses.hasAny;
     let done = 0;
     for (let i = 0, at = 0, next = 0; i < count; i++, at = next) {
       // Read the size first, because parsing may change the bytes of the request.
@@ -359,7 +349,6 @@ export class BinarySocket implements Connection, BinaryRequestHost {
       } else if (this.isRejected()) {
         done++;
       } else {
-        if (hasMisses && isRenewal(op.kind)) this.renewals.set(op.id, op.kind);
         op.connection = this.number;
         op.setAddress(this.address);
         if (op.flags & OpFlag.events) op.origin = this.number;

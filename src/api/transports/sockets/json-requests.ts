@@ -11,7 +11,6 @@ import { detailOf, renderFault, renderOutcome } from '../../../protocol/json/res
 import { renderChanged, renderQueued } from '../../../protocol/json/event.ts';
 import type { JsonRequest } from '../../../protocol/json/request.ts';
 import { FAILURE_STATUS_MIN } from '../failures.ts';
-import type { Misses } from '../../admission/overload/upkeep.ts';
 import type { Identity } from '../../identity/identity.ts';
 import type { QueuedWait, QueuedWaits } from './silent-waiters.ts';
 import type { OpenRequest, Responder } from '../../connections/open-request.ts';
@@ -21,7 +20,6 @@ export type ClientId = number | string;
 /** The socket that received the requests. */
 export interface RequestHost {
   readonly queued: QueuedWaits;
-  readonly misses: Misses;
   /** Called when the request completes, after which its id is free for reuse. */
   finished(request: CoordinatedRequest): void;
   /** The watch has ended. */
@@ -95,7 +93,6 @@ export class CoordinatedRequest implements Responder, QueuedWait {
     this.host.finished(this);
     // HTTP returns 204 when there is no body, so the socket does the same.
     const status = members === '' ? 204 : response.status;
-    this.host.misses.responded(this.request.kind, status);
     this.host.respond(this.clientId, status, members, this.inArray);
   }
 

@@ -76,7 +76,6 @@ export class JsonSocket implements Connection, RequestHost {
   private readonly held: HeldFrames;
   private readonly number: number;
   readonly queued: QueuedWaits;
-  readonly misses: WorkFlow['misses'];
   /** Open single-op requests. */
   private readonly requests = new RequestTable();
   /** The waits among the single-op requests. */
@@ -103,8 +102,7 @@ export class JsonSocket implements Connection, RequestHost {
     this.context = context;
     this.writer = writer;
     this.outbox = new JsonOutbox(writer);
-    this.arrival = new Arrival(identity, flow, 1);
-    this.misses = flow.misses;
+    this.arrival = new Arrival(identity, flow, 'afterGate');
     this.address = address;
     this.requestId = requestId;
     this.held = new HeldFrames(context, this.arrival, JSON_FRAMES, (frame) => this.take(frame));
@@ -157,7 +155,6 @@ export class JsonSocket implements Connection, RequestHost {
   /** Renders the response that was read last. */
   private pass(source: ResponseBytes, open: KeptRequest): void {
     const { clientId, inArray } = open;
-    this.misses.responded(open.kind, response.status);
     if (!open.isFrequent(response))
       return this.respond(
         clientId,

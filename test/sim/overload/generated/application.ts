@@ -75,11 +75,19 @@ export class Application {
   step(now: number, stepMs: number): void {
     this.now = now;
     if (now % GRID_MS < stepMs) for (const lease of this.leases) this.keep(lease);
-    while (this.retries[0]?.at <= now) this.enqueue(this.retries.shift()!.task);
+    const notDue = this.retries.findIndex(({ at }) => at > now);
+    for (const { task } of this.retries.splice(0, notDue < 0 ? Infinity : notDue)) this.enqueue(task);
     for (this.dueJobs += (this.kind.jobRate * stepMs) / 1_000; this.dueJobs >= 1; this.dueJobs--)
       if (this.openJobs < OPEN_JOBS_MAX) this.runJob();
-    const tasks = [...this.work.splice(0, (WORK_RATE_MAX * stepMs) / 1_000), ...this.upkeep.splice(0)];
-    while (tasks.length > 0) this.wire(tasks.splice(0, FRAME_OPS_MAX).map((task) => this.callOf(task)));
+    const { workRate = WORK_RATE_MAX } = this.kind;
+    const tasks = [...this.work.splice(0, (workRate * stepMs) / 1_000), ...this.upkeep.splice(0)];
+    for (let at = 0; at < tasks.length; at += FRAME_OPS_MAX)
+      this.wire(tasks.slice(at, at + FRAME_OPS_MAX).map((task) => this.callOf(task)));
+  }
+
+  /** Renews everything at once, due or not, as a client does that has changed servers. */
+  renewAll(): void {
+    for (const lease of this.leases) if (!lease.isRenewing) this.renew(lease);
   }
 
   private hold(i: number, lifetime: Pick<Request, 'ttlMs' | 'sessionId'>): void {
@@ -114,10 +122,12 @@ export class Application {
     if (this.now >= from + this.kind.ttlMs) {
       this.leases.delete(lease);
       this.failures.push({ op: renewal.op, isUpkeep: true, outcome: 'lost', from, to: this.now });
-    } else if (!lease.isRenewing && this.now + GRID_MS > from + this.kind.ttlMs / 3) {
-      lease.isRenewing = true;
-      this.call(renewal, (sentAt) => Object.assign(lease, { from: sentAt, isRenewing: false }));
-    }
+    } else if (!lease.isRenewing && this.now + GRID_MS > from + this.kind.ttlMs / 3) this.renew(lease);
+  }
+
+  private renew(lease: Lease): void {
+    lease.isRenewing = true;
+    this.call(lease.renewal, (sentAt) => Object.assign(lease, { from: sentAt, isRenewing: false }));
   }
 
   private call(request: Request, done: Task['done']): void {

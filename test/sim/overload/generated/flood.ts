@@ -5,6 +5,8 @@ import { type Call, type OnResponse, type Request, tokenOf, type Wire } from './
 const BACKOFF_MS = 250;
 /** A flood that renews has this many locks, so that renewing them when they are due would be no overload. */
 const LOCKS_MAX = 10_000;
+/** With this many, it renews no lock twice within a second. */
+const MANY_LOCKS = 100_000;
 /** In a flood of mostly unknown locks, one in this many requests finds its claim. */
 const HIT_EVERY = 7;
 
@@ -69,7 +71,7 @@ export class Flood {
 
   private next(): Request {
     const { op, connections, frameOps } = this.kind;
-    const locks = Math.min(LOCKS_MAX, connections * frameOps);
+    const locks = op === 'renew many' ? MANY_LOCKS : Math.min(LOCKS_MAX, connections * frameOps);
     const i = this.sent++;
     const id = `${this.prefix}-${this.lockOf(i, locks)}`;
     const [name, lockToken, ttlMs] = [id, tokenOf(id), 1_000];
@@ -88,6 +90,7 @@ export class Flood {
       case 'wait':
         return { op: 'acquire', name: `${this.prefix}-${i % LOCKS_MAX}`, lockToken, ttlMs, waitMs: 100 };
       case 'renew':
+      case 'renew many':
       case 'mostly unknown renew':
         return { op: i < locks ? 'acquire' : 'renew', name, lockToken, ttlMs: 10_000 };
       case 'get':
@@ -107,7 +110,8 @@ export class Flood {
   /** The number of the lock that request `i` names. */
   private lockOf(i: number, locks: number): number {
     const { op } = this.kind;
-    if (op === 'renew' || (op === 'mostly unknown renew' && i % HIT_EVERY === 0)) return i % locks;
+    if (op === 'renew' || op === 'renew many' || (op === 'mostly unknown renew' && i % HIT_EVERY === 0))
+      return i % locks;
     if (op === 'mostly unknown release' && i % HIT_EVERY === 1) return i - 1;
     return op === 'acquire and release' ? i >> 1 : i;
   }

@@ -11,6 +11,10 @@ const HOLDER: ApplicationKind = {
   waiters: 0,
   jobRate: 0,
 };
+const SMALL: readonly ApplicationKind[] = [
+  { ...HOLDER, locks: 20, jobRate: 10 },
+  { ...HOLDER, holds: 'session', locks: 100 },
+];
 const FLOOD: FloodKind = {
   transport: 'binary',
   op: 'get',
@@ -72,6 +76,52 @@ test.each<[string, Partial<Scenario>]>([
       ...{ seed: 29873036, owners: 2, hasGateways: true, othersSpeedup: 5 },
       applications: [{ ...HOLDER, locks: 200, jobRate: 10 }],
       flood: { ...FLOOD, op: 'mostly unknown renew', connections: 24, isOpenLoop: true },
+    },
+  ],
+  [
+    'a flood renews many different locks on a few sockets',
+    {
+      applications: SMALL,
+      flood: { ...FLOOD, op: 'renew many', connections: 4, frameOps: 1_000, isOpenLoop: true },
+      sharesAddress: true,
+    },
+  ],
+  [
+    'renewals in a loop meet a pause of etcd, beside many sessions',
+    {
+      ...{ seed: 319917937, owners: 2, hasGateways: true, access: 'rates', opsPerMs: 30, othersSpeedup: 1 },
+      ...{ floodAtMs: 0, event: 'pause', eventAtMs: 1_400 },
+      applications: [
+        { transport: 'json', holds: 'sessions', locks: 2_000, ttlMs: 10_000, waiters: 0, jobRate: 0 },
+        { transport: 'http', holds: 'locks', locks: 629, ttlMs: 10_000, waiters: 0, jobRate: 10 },
+      ],
+      flood: {
+        transport: 'binary',
+        op: 'renew',
+        connections: 520,
+        frameOps: 141,
+        isOpenLoop: false,
+        backsOff: true,
+      },
+    },
+  ],
+  [
+    '2,000 connections renew mostly unknown locks on a slow shard',
+    {
+      ...{ seed: 319918067, owners: 1, hasGateways: false, access: 'rates', opsPerMs: 30, othersSpeedup: 5 },
+      ...{ floodAtMs: 0, event: 'slow shard', eventAtMs: 400, leak: 'http' },
+      applications: [
+        { transport: 'json', holds: 'permits', locks: 495, ttlMs: 10_000, waiters: 0, jobRate: 10 },
+        { transport: 'binary', holds: 'session', locks: 1, ttlMs: 10_000, waiters: 0, jobRate: 5_000 },
+      ],
+      flood: {
+        transport: 'binary',
+        op: 'mostly unknown renew',
+        connections: 2_000,
+        frameOps: 256,
+        isOpenLoop: true,
+        backsOff: false,
+      },
     },
   ],
 ])('%s', async (_, scenario) => {

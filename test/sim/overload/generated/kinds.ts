@@ -14,6 +14,8 @@ export interface ApplicationKind {
   readonly waiters: number;
   /** Acquires of new names per second, each followed by its release. Thousands are a bulk job. */
   readonly jobRate: number;
+  /** The most new work that it sends per second, including retries. WORK_RATE_MAX if not set. */
+  readonly workRate?: number;
 }
 
 const FLOOD_OPS = [
@@ -29,6 +31,7 @@ const FLOOD_OPS = [
   'session.open',
   'session.get',
   'renew',
+  'renew many',
   'mostly unknown renew',
   'mostly unknown release',
   'unknown renew',

@@ -35,11 +35,13 @@ export interface Scenario {
   readonly othersSpeedup: number;
   /** How a caller connects that leaks locks during the flood, under a small memory limit. */
   readonly leak?: Transport | undefined;
+  /** All callers come through one proxy. */
+  readonly sharesAddress?: boolean;
 }
 
 const FLOOD_MS = 14_000;
 const PROBE_MS = 2_000;
-const STEP_MS = 10;
+export const STEP_MS = 10;
 const PAUSE_MS = 2_500;
 const SLOW_SHARD = { ...CALM, delayMs: 100 };
 const RATE = { perSecond: 1.2 * WORK_RATE_MAX, burst: 1.2 * WORK_RATE_MAX };
@@ -72,7 +74,12 @@ export async function runScenario(
   const { access, floodAtMs } = scenario;
   const world = await World.start(scenario);
   const connect = (name: string, { transport }: Pick<FloodKind, 'transport'>, rate?: typeof RATE): Wire =>
-    world.connect({ transport, principal: access === 'open' ? '' : name, address: name, rate });
+    world.connect({
+      transport,
+      principal: access === 'open' ? '' : name,
+      address: scenario.sharesAddress ? 'proxy' : name,
+      rate,
+    });
   const applications = scenario.applications.map(
     (kind, i) =>
       new Application(kind, `app${i}`, connect(`app${i}`, kind, access === 'rates' ? RATE : undefined)),
@@ -135,7 +142,9 @@ function isPromised(
   return !isLight || isLikeFlood;
 }
 
-class World {
+type Setup = Pick<Scenario, 'seed' | 'owners' | 'hasGateways' | 'opsPerMs' | 'othersSpeedup'>;
+
+export class World {
   readonly cluster: Cluster;
   private readonly owners: number;
   private readonly opMs: number;
@@ -143,7 +152,7 @@ class World {
   private readonly entrances = new Map<SimProcess, Entrance>();
   private connections = 0;
 
-  private constructor({ seed, owners, hasGateways, opsPerMs, othersSpeedup }: Scenario) {
+  private constructor({ seed, owners, hasGateways, opsPerMs, othersSpeedup }: Setup) {
     const random = new Random(seed).fork('cluster');
     this.owners = owners;
     this.othersSpeedup = othersSpeedup;
@@ -157,8 +166,8 @@ class World {
     });
   }
 
-  static async start(scenario: Scenario): Promise<World> {
-    const world = new World(scenario);
+  static async start(setup: Setup): Promise<World> {
+    const world = new World(setup);
     const { cluster } = world;
     await cluster.begin();
     for (const process of cluster.processes) world.equip(process);

@@ -32,7 +32,7 @@ import { shedFor, type Verdict } from '../../../admission/overload/flows.ts';
 import { flowOf, type HttpContext } from './ops.ts';
 import { mayHoldLock } from '../../../multi-step/orphans.ts';
 import type { Responder } from '../../../connections/open-request.ts';
-import { Arrival } from '../../../admission/gate.ts';
+import { Arrival, countsTowardRate } from '../../../admission/gate.ts';
 
 const BATCH_FIELDS = ['ops', 'atomic', 'stragglerMs'];
 /** A successful renewal waits for this share of its TTL. Clients resend it after two fifteenths. */
@@ -51,11 +51,9 @@ export function submitBatch(context: HttpContext, exchange: Exchange, fields: Fi
   // Each item of new work counts toward the rate limit. An empty batch counts as one request.
   const items: readonly unknown[] = Array.isArray(ops) ? ops : [];
   const all = items.length > 0 ? items.map((item) => kindOf(item) ?? 0) : [0];
-  const flow = flowOf(context, exchange, all, (i) => JSON.stringify(items[i]));
-  const arrival = new Arrival(identity, flow, 0);
+  const arrival = new Arrival(identity, flowOf(context, exchange), 'beforeGate');
   const now = (arrival.receivedAt = context.clock.now());
-  const isTrusted = all.map((kind) => flow.misses.admit(kind, now));
-  const isCounted = all.map((kind, i) => flow.misses.countsTowardRate(kind, isTrusted[i]));
+  const isCounted = all.map(countsTowardRate);
   const counted = isCounted.filter(Boolean).length;
   const isWithinRate = counted === 0 || identity.admit(now);
   if (!isWithinRate && counted === all.length) return exchange.rateLimited(identity.rate.waitMs);
@@ -93,12 +91,14 @@ export function submitBatch(context: HttpContext, exchange: Exchange, fields: Fi
     isOverRate,
     stragglerMs: (stragglerMs as number | undefined) ?? (all.every(isUpkeep) ? Infinity : undefined),
   };
-  const upkeep = all.filter((_, i) => isTrusted[i]);
-  admit(context, exchange, items.length, upkeep, arrival, (verdict) => {
-    arrival.verdict = verdict;
+  const take = (verdict: Verdict): void => {
+    // Nobody waits for the new work of an aborted exchange.
+    arrival.verdict = exchange.waiting || verdict.action === 'shedAll' ? verdict : shedFor('closing');
     if (atomic === true) submitAtomic(context, exchange, items, arrival);
     else new Batch(context, exchange, items, sender).submit();
-  });
+  };
+  if (context.gate.submitBatch(arrival, all, (verdict) => exchange.guard(() => take(verdict))) === 'full')
+    exchange.fault(context.connections.overloaded());
 }
 
 /** Read when the batch arrives, because the exchange may have been aborted when its turn comes. */
@@ -116,29 +116,6 @@ function isStragglerMs(value: unknown): boolean {
   return (
     typeof value === 'number' && Number.isInteger(value) && value >= 1 && value <= LIMITS.requestTimeoutMsMax
   );
-}
-
-/** Calls `take` now or after a wait. `upkeep` has the kinds of the items that are upkeep. */
-function admit(
-  { gate, connections }: HttpContext,
-  exchange: Exchange,
-  count: number,
-  upkeep: readonly number[],
-  { flow, receivedAt }: Arrival,
-  take: (verdict: Verdict) => void,
-): void {
-  const verdict = gate.verdictOfBatch(flow, count, upkeep.length, receivedAt);
-  if (verdict === 'full') return exchange.fault(connections.overloaded());
-  if (verdict !== undefined) return take(verdict);
-  gate.overload.hold(flow, {
-    count,
-    // The items have been validated, so their number bounds their size.
-    size: 0,
-    receivedAt,
-    hasRenewal: upkeep.some(isRenewal),
-    next: undefined,
-    take: (late) => exchange.guard(() => take(exchange.waiting ? late : shedFor('closing'))),
-  });
 }
 
 function kindOf(item: unknown): number | undefined {
@@ -353,7 +330,6 @@ class Batch implements Connection {
     if (this.results[id] !== '') return;
     const { status } = response;
     const { kind } = this.requests[id];
-    this.sender.arrival.flow.misses.responded(kind, status);
     if (status < FAILURE_STATUS_MIN)
       this.limitWait(status === 200 && isRenewal(kind) ? response.ttlMs : Infinity);
     if (mayHoldLock(response)) this.acquires.push(this.requests[id]);

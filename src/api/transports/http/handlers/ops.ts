@@ -5,7 +5,7 @@
  */
 import type { Routing } from '../../../../cluster/routing/routing.ts';
 import { codeOfWire, type ErrorCode } from '../../../../platform/errors.ts';
-import { isUpkeep, Kind, KindFlag, type Op, OpFlag } from '../../../../platform/op.ts';
+import { Kind, KindFlag, type Op, OpFlag } from '../../../../platform/op.ts';
 import {
   OpResponse,
   type ResponseBytes,
@@ -28,7 +28,7 @@ import { mayHoldLock } from '../../../multi-step/orphans.ts';
 import { type ExpensiveReadsSettings, originOf } from '../../../admission/expensive-reads.ts';
 import type { WorkFlow } from '../../../admission/overload/flows.ts';
 import type { OpenRequest, Responder } from '../../../connections/open-request.ts';
-import type { Arrival, Gate } from '../../../admission/gate.ts';
+import type { Gate } from '../../../admission/gate.ts';
 import type { StaleRequests } from '../../../admission/stale-requests.ts';
 
 export interface HttpContext extends ExpensiveReadsSettings {
@@ -93,9 +93,8 @@ export function submitOne(
   const { gate, staleRequests, clock } = context;
   const now = (op.receivedAt = clock.now());
   const arrival = gate.arrivalOfRequest(op, exchange.identity, staleRequests.mayHaveWaited(now), () =>
-    flowOf(context, exchange, [op.kind], () => builder.quotedName + builder.sessionId + builder.lockToken),
+    flowOf(context, exchange),
   );
-  if (arrival === undefined) return exchange.rateLimited(exchange.identity.rate.waitMs);
   const rejection = gate.rejectionOf(op, arrival);
   if (rejection !== undefined) return exchange.reject(rejection);
   op.setAddress(exchange.recordedAddress);
@@ -105,24 +104,15 @@ export function submitOne(
   }
   const coordinator = coordinatorOf(op, context.coordinators);
   if (coordinator !== undefined) {
-    new Coordinated(context, exchange, builder.request(), arrival).submit(op, coordinator);
+    new Coordinated(context, exchange, builder.request()).submit(op, coordinator);
   } else {
-    new Single(context, exchange, builder.request(), arrival).submit(op);
+    new Single(context, exchange, builder.request(), now).submit(op);
   }
 }
 
-/** The exchange must still be waiting for its response. `claimOf` names the claim of the op with this index. */
-export function flowOf(
-  { gate }: HttpContext,
-  { identity, remoteEnd }: Exchange,
-  kinds: readonly number[],
-  claimOf: (i: number) => string,
-): WorkFlow {
-  const { flows } = gate.overload;
-  const flow = flows.ofHttp(identity.principal, remoteEnd.address, remoteEnd.port);
-  const doubted =
-    remoteEnd.port === 0 ? kinds.findIndex((kind) => isUpkeep(kind) && !flow.misses.findsClaims(kind)) : -1;
-  return doubted < 0 ? flow : flows.ofClaim(flow, claimOf(doubted));
+/** The exchange must still be waiting for its response. */
+export function flowOf({ gate }: HttpContext, { identity, remoteEnd }: Exchange): WorkFlow {
+  return gate.overload.flows.ofHttp(identity.principal, remoteEnd.address, remoteEnd.port);
 }
 
 function buildOne(
@@ -183,15 +173,13 @@ function laterReply(exchange: Exchange, members: string): () => void {
 
 /** Sends the outcome in source[at, …), or releases the claim if no client can learn its token. */
 function finish(
-  { gate, coordinators: { orphans } }: HttpContext,
-  arrival: Arrival,
+  { coordinators: { orphans } }: HttpContext,
   exchange: Exchange,
   request: JsonRequest,
   source: ResponseBytes,
   at: number,
 ): void {
   readResponse(source, at, response);
-  gate.responded(arrival, request.kind, response.status);
   if (foundNoClaim(request.kind) && hasBarePlus(exchange)) return rejectBarePlus(exchange);
   const members = renderOutcome(source, response, request);
   if (!request.madeToken || !mayHoldLock(response)) reply(exchange, members);
@@ -215,18 +203,18 @@ class Single implements Connection {
   private readonly exchange: Exchange;
   private readonly request: JsonRequest;
   private readonly number: number;
-  private readonly arrival: Arrival;
+  private readonly receivedAt: number;
   /** A wait is timed and shut down by its coordinator. */
   private isWait = false;
   private isIdentified = false;
   private tracked: Coordinated | undefined;
 
-  constructor(context: HttpContext, exchange: Exchange, request: JsonRequest, arrival: Arrival) {
+  constructor(context: HttpContext, exchange: Exchange, request: JsonRequest, receivedAt: number) {
     this.context = context;
     this.exchange = exchange;
     this.request = request;
     this.number = context.connections.add(this);
-    this.arrival = arrival;
+    this.receivedAt = receivedAt;
     context.connections.open++;
     // A claim with a generated token must be released when the client is gone, so wait for the response.
     if (!request.madeToken) exchange.onAbort = () => this.leave();
@@ -254,21 +242,20 @@ class Single implements Connection {
 
   trackWait(_op: Op, handle: OpenRequest): Responder {
     this.leave();
-    this.tracked = new Coordinated(this.context, this.exchange, this.request, this.arrival);
+    this.tracked = new Coordinated(this.context, this.exchange, this.request);
     this.tracked.accepted(handle);
     return this.tracked;
   }
 
   responses(source: ResponseBytes, from: number): void {
     if (this.isIdentified) this.finishIdentified(source, from);
-    else finish(this.context, this.arrival, this.exchange, this.request, source, from);
+    else finish(this.context, this.exchange, this.request, source, from);
     this.leave();
   }
 
   private finishIdentified(source: ResponseBytes, at: number): void {
     const { context, exchange } = this;
     readResponse(source, at, response);
-    context.gate.responded(this.arrival, Kind.get, response.status);
     const members = renderOutcome(source, response, this.request);
     if (response.code !== 0) return reply(exchange, members);
     respondWithWaiters(context, exchange, members).catch((error: unknown) => exchange.crashed(error));
@@ -285,7 +272,7 @@ class Single implements Connection {
   flush(): void {}
 
   sweep(_now: number, overdue: number): void {
-    if (this.arrival.receivedAt < overdue) this.shutDown();
+    if (this.receivedAt < overdue) this.shutDown();
   }
 
   shutDown(): void {
@@ -308,14 +295,12 @@ class Coordinated implements Responder {
   private readonly exchange: Exchange;
   private readonly request: JsonRequest;
   private readonly context: HttpContext;
-  private readonly arrival: Arrival;
   private handle: OpenRequest | undefined;
 
-  constructor(context: HttpContext, exchange: Exchange, request: JsonRequest, arrival: Arrival) {
+  constructor(context: HttpContext, exchange: Exchange, request: JsonRequest) {
     this.exchange = exchange;
     this.request = request;
     this.context = context;
-    this.arrival = arrival;
   }
 
   submit(op: Op, coordinator: Coordinator): void {
@@ -339,7 +324,7 @@ class Coordinated implements Responder {
 
   final(source: ResponseBytes, at: number): void {
     this.exchange.onAbort = undefined;
-    finish(this.context, this.arrival, this.exchange, this.request, source, at);
+    finish(this.context, this.exchange, this.request, source, at);
   }
 
   rejected(code: ErrorCode): void {

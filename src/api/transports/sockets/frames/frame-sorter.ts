@@ -14,13 +14,15 @@ import { FrameIndex, type HeldFrame } from './frame-index.ts';
 export const PINGS = Part.work + 1;
 /** The part of each request of the frame that is being split. */
 const parts = new Uint8Array(LIMITS.frameBytesMax / 8);
-/** By part: its requests, and its renewals. */
+/** By part: its requests. */
 export const requests = new Int32Array(PINGS + 1);
-export const renewals = new Int32Array(PINGS + 1);
+/** What has to stay with the new work. */
+export const amongWork = { hasUpkeep: false, hasRenewal: false };
 
-function moveToWork(counts: Int32Array): void {
-  counts[Part.upkeep]--;
-  counts[Part.work]++;
+function keepWithWork(kind: number): number {
+  amongWork.hasUpkeep = true;
+  amongWork.hasRenewal ||= isRenewal(kind);
+  return Part.work;
 }
 
 const concernsAnyLock = (kind: number): boolean => kind === Kind.cancel || kind === Kind.sessionEnd;
@@ -38,17 +40,16 @@ export class FrameSorter {
   private isBulkJob = false;
   private readonly byKind: Sort = (kind, _key, i) => {
     let part = kind === PING ? PINGS : this.gate.classify(kind, this.arrival);
-    if (part === Part.upkeep && isRenewal(kind)) renewals[part]++;
-    else if (part === Part.upkeep && this.mustFollow(kind)) part = Part.work;
+    if (part === Part.upkeep && !isRenewal(kind) && this.mustFollow(kind)) part = keepWithWork(kind);
     if (part === Part.work && concernsAnyLock(kind)) this.anyLockIn = this.next;
     requests[part]++;
     return (parts[i] = part);
   };
   private readonly byLock: Sort = (kind, key, i) => {
     if (parts[i] === Part.upkeep && this.index!.isNamedFrom(this.taken, key())) {
-      moveToWork(requests);
-      if (isRenewal(kind)) moveToWork(renewals);
-      parts[i] = Part.work;
+      requests[Part.upkeep]--;
+      requests[Part.work]++;
+      parts[i] = keepWithWork(kind);
     }
     if (parts[i] === Part.work) this.index!.add(this.next, key());
     return parts[i];
@@ -60,11 +61,11 @@ export class FrameSorter {
     this.format = format;
   }
 
-  /** Afterwards, `requests` and `renewals` describe the frame, and its format can join each part. */
+  /** Afterwards, `requests` and `amongWork` describe the frame, and its format can join each part. */
   sort(frame: Uint8Array): void {
     const { flow } = this.arrival;
     requests.fill(0);
-    renewals.fill(0);
+    amongWork.hasUpkeep = amongWork.hasRenewal = false;
     this.isBulkJob = !flow.isLight && !flow.upkeep.isLight;
     this.format.split(frame, this.byKind);
     if (requests[Part.upkeep] > 0 && this.hasWork) {
