@@ -8,6 +8,7 @@ COPY . .
 ARG HOLDFAST_BUILD_COMMIT=
 RUN npm ci --ignore-scripts && npm run build && npm prune --omit=dev --ignore-scripts
 # The URL of an official release of uWebSockets.js as a tarball. It replaces the third party's copy from npm.
+# For example: https://github.com/uNetworking/uWebSockets.js/archive/refs/tags/v20.69.0.tar.gz
 ARG UWS_TARBALL=
 # A release has binaries for all platforms. Keep only the one that this Node loads.
 RUN if [ -n "$UWS_TARBALL" ]; then \

@@ -1,7 +1,7 @@
 /**
  * The uWebSockets.js package for Node 20 has 21 binaries, for three versions of Node and six platforms. Holdfast
  * loads one (src/api/transports/listeners/load-uws.ts), so this deletes the other 104 MiB after `npm ci` in a
- * checkout or in the unpacked server.
+ * checkout or in the unpacked server. After `npm ci --ignore-scripts`, run it yourself.
  *
  * It deletes only files that no other project can be using. So it does nothing where Holdfast is a dependency,
  * and follows no link, which may lead into a package manager's shared store.

@@ -1,5 +1,20 @@
-# The addresses of each region. `holdfast dns --shards deploy/dns/shards.yaml --regions deploy/dns/regions.yaml
-# --format gdnsd` turns them into gdnsd files, and `--format route53` into Route 53 records.
+# The addresses of each region, from which `holdfast dns` generates a DNS configuration. Clients in a known network
+# get the nearest region, and the others are spread by share. A region whose /readyz fails is dropped, and clients
+# follow within the DNS TTL.
+#
+# With gdnsd 3, run this on two machines in different regions, and delegate the zone to both:
+#
+#   sudo apt-get install --yes gdnsd
+#   sudo holdfast dns --format gdnsd --shards shards.yaml --regions regions.yaml --out /etc/gdnsd
+#   sudo systemctl restart gdnsd
+#   dig @127.0.0.1 locks.example.org +subnet=203.0.113.0/24   # as a client in that network sees it
+#
+# With Route 53, create a health check for each region, add its id below, and then send the records:
+#
+#   aws route53 create-health-check --caller-reference eu-west-1 --health-check-config \
+#     Type=HTTP,IPAddress=203.0.113.10,Port=7420,ResourcePath=/readyz,RequestInterval=10,FailureThreshold=2
+#   holdfast dns --format route53 --shards shards.yaml --regions regions.yaml > batch.json
+#   aws route53 change-resource-record-sets --hosted-zone-id "$ZONE" --change-batch file://batch.json
 name: locks.example.org # the name that clients resolve; must be its own zone
 port: 7420
 tls: false # true: gdnsd checks only that the port is open, not /readyz

@@ -1,11 +1,13 @@
 # docs/operating/kubernetes.md has examples. Whatever has no value here comes from deploy/kubernetes.
+# Helm rejects unknown and contradictory values. Each existingSecret names a secret in the release's namespace.
 
-# For the `condition` of a parent chart. This chart ignores it.
+# For `condition: holdfast.enabled` in a parent chart. This chart ignores it.
 enabled: true
 # Of a parent chart's globals, this chart reads commonLabels, imagePullSecrets, priorityClassName and openshift.
 global: {}
 
 # Replaces "holdfast" in resource names. Set the names only at the first install: etcd's volumes depend on them.
+# If a parent chart has several aliases of this one, give each its own.
 nameOverride: ''
 # The prefix of all resource names. Default: the release's name, with "-holdfast" unless it contains that.
 fullnameOverride: ''
@@ -16,12 +18,15 @@ commonAnnotations: {}
 
 # The id of an existing cluster, in quotes. The pods then serve no other, and there is no init Job.
 clusterId: ''
-# Creates the cluster, once. It needs a Role for one ConfigMap. Without it, run `holdfast shards init` in a pod.
+# Creates the cluster, once, and records its id in a ConfigMap. It creates none while that exists or can't be read.
+# If you may not create the Job's Role, turn the Job off, and run `holdfast shards init` in a server's pod.
 initJob:
   enabled: true
 # The family of the pods' primary addresses: IPv4 or IPv6. Default: the first of service.ipFamilies, or IPv4.
+# For dual stack, also set service.ipFamilyPolicy to PreferDualStack.
 ipFamily: ''
-# true leaves the user and group ids to OpenShift. auto does so if the cluster has OpenShift's API.
+# true leaves the user and group ids to OpenShift. auto does so if the cluster has OpenShift's API, which
+# `helm template` can't see.
 openshift: auto
 # For the pods with Holdfast's image. Only the init Job calls the Kubernetes API. By default it has its own account.
 serviceAccount:
@@ -49,16 +54,18 @@ keys:
 tls:
   # Required: true, which is recommended, or false, which sends API keys in clear.
   enabled: null
-  # A secret of type kubernetes.io/tls.
+  # A secret of type kubernetes.io/tls, from cert-manager or `kubectl create secret tls`. A renewal needs no restart.
   existingSecret: holdfast-tls
 
 # The bundled etcd: one cluster of three members for each shard.
 etcd:
   enabled: true
+  # One is enough for most loads. Before you lower this, follow "Operate" in docs/operating/kubernetes.md.
   shards: 2
   # Mutual TLS between the members, and for Holdfast.
   tls:
-    # Required: true, which is recommended, or false. Changing it after the install takes a restore.
+    # Required: true, which is recommended, or false. With false, only a network policy protects etcd, and some
+    # network plugins ignore policies. To change it later, take a backup, and set it in step 1 of a restore.
     enabled: null
     # Has ca.crt, tls.crt and tls.key. The certificate is for servers and clients, and names every member.
     existingSecret: holdfast-etcd-tls
@@ -94,6 +101,7 @@ externalEtcd:
 redis:
   url: ''
   existingSecret: ''
+  # The secret's entry that has the URL.
   secretKey: url
 
 audit:
@@ -126,7 +134,8 @@ audit:
       requests: { cpu: 250m, memory: 256Mi }
       limits: { memory: 1Gi }
 
-# A CronJob that runs `holdfast shards backup`.
+# A CronJob that runs `holdfast shards backup`, into a timestamped folder of a volume. Backups contain lock tokens.
+# Many storage classes bind the volume only for the first job, and `helm --wait` waits for that.
 backup:
   enabled: false
   schedule: '17 3 * * *'
@@ -134,7 +143,7 @@ backup:
   # Older backups are deleted.
   keep: 7
   deadlineSeconds: 3600
-  # Default: a claim that the chart creates, and that `helm uninstall` keeps.
+  # Default: a claim that the chart creates, and that `helm uninstall` keeps. Deleting the namespace removes it.
   existingClaim: ''
   storage:
     size: 20Gi
@@ -153,8 +162,10 @@ autoscaling:
   enabled: true
   minReplicas: 3
   maxReplicas: 12
+  # Needs metrics-server.
   cpuPercent: 80
-  # Also scale to this many ops/s per process. Needs prometheus-adapter; 0 turns it off.
+  # Also scale to this many ops/s per process. 0 turns it off. Needs prometheus-adapter, with the values in
+  # deploy/kubernetes/prometheus-adapter.yaml.
   opsPerSecond: 0
 
 # Processes that hold the clients' connections, and forward to the owners above. They scale without moving slots.
@@ -192,6 +203,7 @@ service:
 # How long a terminating pod keeps serving, until nodes and load balancers have stopped routing to it.
 preStopSeconds: 5
 # How long it may then take to hand its locks over, such as 90s or 10m. The grace period follows. Default: 300s.
+# With millions of locks, don't shorten that time with `kubectl drain --grace-period`.
 stopTimeout: ''
 # How long a rollout waits after a new owner is ready, before it replaces the next one.
 minReadySeconds: 10
@@ -203,7 +215,8 @@ networkPolicy:
   extraFrom: []
 
 monitoring:
-  # PodMonitors of prometheus-operator for Holdfast, the bundled etcd and the audit sink.
+  # PodMonitors of prometheus-operator for Holdfast, the bundled etcd and the audit sink. The network policy admits
+  # Prometheus only if its namespace has the label holdfast-clients=true.
   monitors:
     enabled: false
     labels: {}

@@ -112,7 +112,17 @@ function addDoctor(program: Command): void {
   for (const [name, value, help] of SINK_SETTINGS)
     command.option(`--${name} ${value}`, `${help}, as for holdfast audit sink (${environmentName(name)})`);
   command
-    .addHelpText('after', '\nThe exit code is 0 if no check fails, and otherwise 1.\n')
+    .addHelpText(
+      'after',
+      `
+--postgres or --s3 selects the checks of a sink, and any setting of serve adds those of a server.
+
+--json prints version, commit, ok, failures, warnings and checks. Each check has check, subject, status (ok, warn or
+fail), message and, for a problem, fix.
+
+The exit code is 0 if no check fails, and otherwise 1.
+`,
+    )
     .action(async ({ offline, strict, json, ...settings }: DoctorOptions) => {
       const { runDoctor } = await import('./doctor/doctor.ts');
       await runDoctor(flagsOf(settings), { offline, strict, json });

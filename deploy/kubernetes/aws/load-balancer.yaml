@@ -1,5 +1,8 @@
 # Use a Network Load Balancer. An Application Load Balancer keeps idle connections longer than Holdfast's 10 s, so
-# it would send requests on connections that are closing (docs/operating/deploy.md).
+# it would send requests on connections that are closing (docs/operating/proxies.md).
+#
+# Install the AWS Load Balancer Controller first. With kustomize, add this folder to `components`. With Helm, copy
+# these settings to `service`, admit your VPC in `networkPolicy.extraFrom`, and set `preStopSeconds: 60`.
 apiVersion: v1
 kind: Service
 metadata:

@@ -30,7 +30,7 @@ export function addAudit(program: Command): void {
       `
 holdfast audit history deploy
 holdfast audit history deploy --at 2026-12-18T03:12:00Z    # who held it then, and how that ended`,
-    ).option('--at <time>', 'show who held the lock at this time'),
+    ).option('--at <time>', 'show who held the lock at this time; exit with 69 if some may be missing'),
   ).action((name: string, given: AtFlags & ArchiveFlags) =>
     respond(given, async () => {
       const flags = withExactTimes(given);
@@ -101,7 +101,10 @@ holdfast audit verify --postgres --s3 s3://bucket/folder --key KEY    # the sink
       (path) => absolutePath(path, '.', '--audit'),
       variable('audit'),
     )
-    .option('--offline', 'do not compare the log with the service')
+    .option(
+      '--offline',
+      'do not compare the log with the service; an older copy of the log then goes unnoticed',
+    )
     .option(
       '--postgres [url]',
       `instead of a local log, check the events in this database against the signed heads in S3; ${URL_DEFAULT}`,
@@ -110,7 +113,7 @@ holdfast audit verify --postgres --s3 s3://bucket/folder --key KEY    # the sink
     .option('--s3-endpoint <url>', 'with --postgres: S3 server, if not AWS', variable('s3-endpoint'))
     .option(
       '--key <key>',
-      "with --postgres: the cluster's public key, from the service's log; without it, the check never succeeds",
+      "with --postgres: the cluster's public key, from the service's log; without it, or if events older than 10 minutes have no signature, exit with 69",
     )
     .action((flags: Partial<VerifyFlags> & StoreOptions & { readonly key?: string }) =>
       respond(flags, async () => {

@@ -27,7 +27,7 @@ export function addAuditMetrics(registry: Registry, stages: () => readonly Audit
   const stuck = new Gauge({
     ...common,
     name: 'holdfast_audit_stuck_seconds',
-    help: 'How long a stage of the audit trail has been failing; 0 while it works.',
+    help: 'How long a stage of the audit trail has been failing; 0 while it works. The stage heads signs the hash chains, and backlog trims the shards.',
     collect() {
       for (const { stage, stuckMs } of stages()) this.set({ stage }, stuckMs / 1_000);
     },
@@ -44,7 +44,7 @@ export function addAuditMetrics(registry: Registry, stages: () => readonly Audit
   const lag = new Gauge({
     ...common,
     name: 'holdfast_audit_lag_seconds',
-    help: 'How far a reader of the audit trail is behind the commits.',
+    help: 'How far a reader of the audit trail is behind the commits; normally 1 to 2 s.',
     collect() {
       for (const { stage, lagMs } of stages()) if (lagMs !== undefined) this.set({ stage }, lagMs / 1_000);
     },

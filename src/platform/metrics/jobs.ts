@@ -25,7 +25,7 @@ export class JobMetrics {
     const perJob = { labelNames: LABEL_NAMES, registers: [registry] };
     const lastSuccess = new Gauge({
       name: 'holdfast_job_last_success_timestamp_seconds',
-      help: 'When a firing of the job last succeeded; 0 if none has.',
+      help: 'When a firing of the job last succeeded, or was skipped without leaving the job failing; 0 if none has.',
       ...perJob,
     });
     const failures = new Counter({

@@ -38,7 +38,7 @@ export function addOverloadMetrics(registry: Registry, read: () => OverloadState
   });
   const shed = new Counter({
     name: 'holdfast_shed_total',
-    help: 'Operations that this process rejected because of overload, by principal.',
+    help: 'Operations that this process rejected because of overload, by principal: empty without keys, and * after 100 principals.',
     labelNames: ['principal'],
     registers: [],
     collect() {

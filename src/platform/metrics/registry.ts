@@ -20,7 +20,7 @@ import {
 import { addOverloadMetrics, type OverloadState } from './overload.ts';
 import { addSecretMetrics } from './secrets.ts';
 import { addSpaceMetrics, resourceUses } from './space.ts';
-import { Reason } from './general-path.ts';
+import { GENERAL_PATH_HELP, Reason } from './general-path.ts';
 import { droppedLogLines } from '../log.ts';
 
 /**
@@ -160,7 +160,7 @@ export class Metrics {
     const { writers } = this.sources;
     const ops = new Counter({
       name: 'holdfast_ops_total',
-      help: 'Responses to operations, by operation and by error code (ok: no error).',
+      help: 'Responses to operations, by operation and by error code (ok: no error). An error counts in the owner or gateway where it arose.',
       labelNames: ['op', 'code'],
       registers: [this.registry],
       collect() {
@@ -261,12 +261,7 @@ export class Metrics {
     const counts = Object.entries(Reason).map(
       ([name, reason]) => [name, () => total(workers, (worker) => worker.generalPath(reason))] as const,
     );
-    this.addCounter(
-      'holdfast_general_path_total',
-      'Ops that a worker decided on its slower general path instead of its fast path.',
-      'reason',
-      Object.fromEntries(counts),
-    );
+    this.addCounter('holdfast_general_path_total', GENERAL_PATH_HELP, 'reason', Object.fromEntries(counts));
   }
 
   private addClaims(): void {
@@ -345,8 +340,10 @@ export class Metrics {
       '1 while every worker of this process can reach the shard.',
       (shard) => (workers.length > 0 && workers.every((worker) => worker.up(shard)) ? 1 : 0),
     );
-    this.addShardGauge('holdfast_slots_owned', 'Slots of the shard that this process owns.', (shard) =>
-      total(workers, (worker) => worker.slotsOwned(shard)),
+    this.addShardGauge(
+      'holdfast_slots_owned',
+      'Slots of the shard that this process owns. Alert only on the sum.',
+      (shard) => total(workers, (worker) => worker.slotsOwned(shard)),
     );
     this.addGauge('holdfast_slots', 'Total number of slots in the cluster.', () => this.sources.slots);
     this.addGauge(
