@@ -1,4 +1,5 @@
 /** Tests processes of a released and the current version on the same shard, as in a rolling upgrade. */
+import { randomUUID } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { PROVISION_MS, startTestEtcd, type EtcdCluster } from '../../../harness/servers/etcd.ts';
@@ -100,6 +101,29 @@ describe.skipIf(etcdMissing || releaseMissing)('a rolling upgrade from the previ
         expect((await at(there).release(name, body.lockToken)).status).toBe(204);
       }
     }
+  });
+
+  it("accepts a standby's wait at both versions, and shows it without its session", async () => {
+    const [current, old] = processes.places;
+    const owners = await Owners.read([etcd.endpoints]);
+    const { sessionId } = (await at(old).call('POST', '/v1/sessions', { body: { ttlMs: 600_000 } })).body;
+    for (const owner of processes.places)
+      for (const front of processes.places) {
+        const { name } = held.find((one) => owners.addressOf(one.name) === owner.address)!;
+        const lockToken = randomUUID();
+        const request = {
+          body: { sessionId, lockToken, waitMs: 60_000 },
+          headers: { 'holdfast-standby': 'true' },
+        };
+        const wait = at(front).call('POST', `/v1/locks/${name}`, request);
+        const state = async () => (await at(front).call('GET', `/v1/locks/${name}?waiters=true`)).body;
+        await until(async () => expect((await state()).waiters).toHaveLength(1));
+        expect(JSON.stringify(await state())).not.toContain('session');
+        await at(front).release(name, lockToken);
+        expect((await wait).body.code).toBe('cancelled');
+      }
+    const { process } = (await at(old).call('GET', '/v1/cluster')).body;
+    expect((await at(current).call('GET', '/v1/waits')).body.missing).toEqual([process.id]);
   });
 
   it('can be rolled back: the old version reads what the new one wrote before it was killed', async () => {
