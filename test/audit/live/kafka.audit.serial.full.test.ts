@@ -349,7 +349,6 @@ describe.skipIf(etcdMissing || kafkaMissing)('the audit trail in Kafka', () => {
       etcd: etcds.map(({ endpoints }) => endpoints),
       folder: join(folder.path, 'upgrade'),
       program: release,
-      env: { HOLDFAST_ALLOW_ROLLBACK: 'on' },
       args: ['--kafka', kafka.address, '--workers', '1', '--request-timeout-ms', '60000'],
     });
     const { places } = processes;
@@ -367,7 +366,7 @@ describe.skipIf(etcdMissing || kafkaMissing)('the audit trail in Kafka', () => {
         await grant(place);
         await place.stop();
         place.program = program;
-        await place.start();
+        await place.start('--allow-rollback');
         await processes.settled();
       }
     };
@@ -384,7 +383,7 @@ describe.skipIf(etcdMissing || kafkaMissing)('the audit trail in Kafka', () => {
       weight: i,
     }));
     await writeFile(join(folder.path, 'drained.yaml'), JSON.stringify({ shards }));
-    await third.start();
+    await third.start('--allow-rollback');
     await processes.settled();
     const apply = ['shards', 'apply', '--shards', 'drained.yaml', '--url', first.url, '--rate', '10000'];
     const [applied] = await Promise.all([holdfast(apply, folder.path), grant(first)]);

@@ -21,7 +21,8 @@ interface Version {
 function namesIn(node: unknown, path: string): string[] {
   if (typeof node !== 'object' || node === null) return [];
   return Object.entries(node).flatMap(([key, value]) => {
-    if (key === 'enum') return (value as unknown[]).map((one) => `${path} = ${String(one)}`);
+    if (key === 'enum' || key === 'x-extensible-enum')
+      return (value as unknown[]).map((one) => `${path} = ${String(one)}`);
     if (key === 'parameters' && Array.isArray(value)) return value.map(({ name }) => `${path} ?${name}`);
     if (key !== 'properties') return namesIn(value, path);
     return Object.entries(value).flatMap(([name, of]) => [

@@ -41,11 +41,8 @@ describe.skipIf(releaseMissing)('a handle and the latest release', () => {
 
     const adopted = await receiver.adopt(handle);
     expect(adopted.fencingToken).toBe(lock.fencingToken);
-    // This version's adopt replaces the token that a late renewal would carry.
-    if (way === 'from') return expect(adopted.lockToken).not.toBe(lock.lockToken);
-    const renewed = await receiver.renew(way, lock.lockToken, { ttlMs: LONG_MS });
-    expect(renewed.ttlMs).toBe(LONG_MS);
-    expect(renewed.expiresInMs).toBeLessThanOrEqual(PENDING_MS);
-    expect(adopted.detach()).toMatchObject({ pendingTtlMs: PENDING_MS });
+    // A late renewal would carry the token that the adoption has replaced.
+    expect(adopted.lockToken).not.toBe(lock.lockToken);
+    await expect(receiver.renew(way, lock.lockToken)).rejects.toMatchObject({ code: 'not_held' });
   });
 });

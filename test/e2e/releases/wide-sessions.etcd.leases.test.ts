@@ -58,7 +58,7 @@ describe.skipIf(etcdMissing || releaseMissing)('a wide session beside the previo
     }
   }
 
-  /** A version without wide sessions takes an op for each of 4,096 slots, which overloads it with many sessions. */
+  /** A session that is taken for narrow costs an op for each of 4,096 slots, which many sessions turn into overload. */
   async function expectFewOps(process: ManagedProcess): Promise<void> {
     const sessionOps = async (): Promise<number> => {
       const pages = await Promise.all(
