@@ -22,6 +22,7 @@ import {
   provideNodeCron,
   provideNpmTools,
 } from '../../harness/servers/programs/npm.ts';
+import { provideRedisPy } from '../../harness/servers/programs/python.ts';
 import { IS_ON_NEWER_ETCD, provideTool, type ToolName } from '../../harness/servers/programs/table.ts';
 
 /** Tests find each one in `HOLDFAST_<name>`, or the reason why it is missing in `HOLDFAST_<name>_MISSING`. */
@@ -69,6 +70,7 @@ export const NEEDS: readonly (readonly [paths: RegExp, needs: readonly Need[]])[
   [/nginx\.etcd|commands\.bench|conformance\.clients/, ['NGINX']],
   [/(python-hosts|frameworks)\.clients/, ['PYTHON_HOSTS']],
   [/schedulers\.clients/, [...tools('supercronic'), provideNodeCron]],
+  [/moving-from-redis\.clients/, ['REDIS_SERVER', provideRedisPy]],
   [/python-versions\.clients/, ['PYTHON_OLDEST', 'PYTHON_NEWEST']],
   [/(maintenance|restore-places|backups|operations)\.etcd|helm\.tools/, tools('etcdutl')],
   [/etcd-upgrade\.etcd/, tools('etcd-3.6', 'etcd-3.7')],

@@ -17,3 +17,5 @@ export async function providePython(name: string): Promise<NodeJS.ProcessEnv | u
   const { path } = await provide({ title: name, sources: [source] });
   return { ...process.env, PYTHONPATH: path };
 }
+
+export const provideRedisPy = (): Promise<NodeJS.ProcessEnv | undefined> => providePython('redis==8.2.1');
