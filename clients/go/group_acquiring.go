@@ -8,7 +8,7 @@ import (
 )
 
 // groupAcquiring acquires the locks of a group: one lead alone, and then the others in batches that don't wait.
-// The first name that is rejected becomes the next lead. docs/guides/clients.md explains why.
+// The first name that is rejected becomes the next lead. docs/internals/clients.md explains why.
 type groupAcquiring struct {
 	client *Client
 	params params

@@ -6,7 +6,7 @@ import (
 )
 
 // longQueue has the waits for one lock that the service's queue has no room for, in the order of their
-// calls. docs/guides/clients.md describes it. Its methods need the mutex.
+// calls. docs/internals/clients.md describes it. Its methods need the mutex.
 //
 //	pausing ─► a round is open ─ all were accepted ─► the next round, of twice the size
 //	   ▲              └─ one was rejected ─┐

@@ -3,7 +3,7 @@ package holdfast
 import "time"
 
 // A session's first acquires cost the service several commits each, so only a few are open at a time.
-// docs/guides/clients.md has the rules. The methods need the mutex.
+// docs/internals/clients.md has the rules. The methods need the mutex.
 
 // newSessions is what the new sessions of a client share.
 type newSessions struct {

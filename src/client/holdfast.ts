@@ -64,7 +64,13 @@ export interface HoldfastOptions {
    * all its URLs lead there.
    */
   readonly clusterId?: string | undefined;
-  /** Needed if the service has API keys. Pass a function, sync or async, for access tokens that expire. */
+  /**
+   * Needed if the service has API keys. Pass a function, sync or async, for access tokens that expire.
+   *
+   * When a token expires, the client reconnects and all calls continue, but a wait may lose its position in
+   * the queue. If the service rejects a token that has worked, the function has 5 seconds to return a new
+   * one. Open calls then reject with `unauthenticated`, and held locks try to renew until their deadlines.
+   */
   readonly apiKey?: ApiKey | undefined;
   /**
    * Default: a WebSocket. If the network allows only plain HTTP requests, use `http`
@@ -74,6 +80,9 @@ export interface HoldfastOptions {
   /**
    * With `direct`, the client connects to all its URLs, and sends each request to the server that owns the lock.
    * The servers need `--direct-routing`. Default: one connection, whose server forwards requests.
+   *
+   * Sessions still use one connection. With a single URL, HTTP or gateways, the client works as usual and
+   * warns once.
    */
   readonly routing?: 'direct' | undefined;
   /**
@@ -94,7 +103,12 @@ export interface HoldfastOptions {
    * Default 10,000 ms.
    */
   readonly timeoutMs?: number | undefined;
-  /** An OpenTelemetry tracer. Default: one from the provider that the program has registered, if any. */
+  /**
+   * An OpenTelemetry tracer. Default: one from the provider that the program has registered, if any.
+   *
+   * `acquire` and `using` create the spans `holdfast.acquire` and `holdfast.using`, with the attributes
+   * `holdfast.lock` and `holdfast.fencing_token`.
+   */
   readonly tracer?: Tracer | undefined;
 }
 
@@ -135,6 +149,9 @@ export interface Renewed {
  * A client of one Holdfast service. It connects at its first call and reconnects by
  * itself when the connection breaks. An idle client does not keep the process alive; a
  * client that holds a lock does.
+ *
+ * It disconnects after 30 idle seconds, and background releases delay the exit by 3 seconds at most. An
+ * invalid option is a `bad_request`, and an unknown one causes a `HoldfastWarning`.
  */
 export class Holdfast extends Locks implements AsyncDisposable {
   readonly #keeper: Keeper;
@@ -221,6 +238,8 @@ export class Holdfast extends Locks implements AsyncDisposable {
    *
    * If the success can't be recorded, the call rejects with the code `not_recorded`. Such a firing can run
    * again, like one whose process dies right after its work.
+   *
+   * The key has 1 to 512 bytes, and `work` must not be a generator function.
    */
   async once<T>(name: string, key: string, options: OnceOptions, work: Work<T>): Promise<OnceResult<T>> {
     return once(this, name, key, options, work);

@@ -474,5 +474,11 @@ function requestOf(call: Call, isCurrent: boolean): HttpRequest {
   }
 }
 
-/** Pass this as `transport` to send only plain HTTP requests. */
+/**
+ * Pass this as `transport` to send only plain HTTP requests.
+ *
+ * There is no `contended` event. Concurrent calls share a request, so a failed shard can delay other locks by
+ * up to 1 s. The client can't choose among the addresses of one host name, which it needs to keep to one
+ * cluster, so list the servers as separate URLs.
+ */
 export const http: OpenTransport = (host, url, apiKey, events) => new HttpLink(host, url, apiKey, events);

@@ -196,8 +196,6 @@ describe.skipIf(javaMissing).concurrent('Java', () => {
     expect(report).toContain(`holdfast-client-${/<version>(.*)</.exec(guide)![1]}.jar`);
     expect((await run(folder.path, [...java, 'Guide'])).trim().split('\n')).toEqual([
       expect.stringMatching(/^saving with fencing token \d{16}$/),
-      'continuing export',
-      '2 machines',
       'sending invoices',
     ]);
   });

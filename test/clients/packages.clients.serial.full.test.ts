@@ -1,10 +1,12 @@
 /** The unit tests of the Python and Go clients, and the examples of their pages. */
-import { mkdir, readFile, writeFile } from 'node:fs/promises';
+import { cp, mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type HoldfastServer, ROOT, temporaryFolder } from '../../harness/servers/holdfast.ts';
 import { startRestored } from './restored-server.ts';
 import { GO_CLIENT, goMissing, PYTHON, PYTHON_CLIENT, pythonMissing, run } from './toolchains.ts';
+
+const TESTING_EXAMPLES = join(ROOT, 'examples/testing');
 
 let folder: Awaited<ReturnType<typeof temporaryFolder>>;
 let server: HoldfastServer;
@@ -39,7 +41,7 @@ function goProgramOf(fragments: readonly string[]): string {
       defer client.Close()
       leaderships := 0
       lead := func(ended context.Context, _ uint64) {
-        if leaderships++; leaderships == 1 { client.ForceRelease(ctx, "go-scheduler", "test") } else { cancel() }
+        if leaderships++; leaderships == 1 { client.ForceRelease(ctx, "scheduler", "test") } else { cancel() }
         <-ended.Done()
         fmt.Println("leadership", leaderships)
       }
@@ -60,30 +62,24 @@ describe.skipIf(pythonMissing).concurrent('Python', () => {
     const offline = ['--no-index', '--no-deps', '--no-build-isolation', '--no-compile'];
     await python('pip', 'install', '--quiet', ...offline, '--target', site, PYTHON_CLIENT);
     await readFile(join(site, 'holdfast/py.typed'));
-    const outputOf = async (page: string, last = ''): Promise<string> => {
+    const outputOf = async (page: string): Promise<string> => {
       // The election runs until SIGTERM, in recipes.clients.serial.full.test.ts.
       const blocks = (await codeBlocks(page, 'python')).filter((code) => !code.includes('.campaign('));
-      const program = [...blocks, last].join('\n');
-      return run(folder.path, [PYTHON, '-c', program], { PYTHONPATH: site });
+      return run(folder.path, [PYTHON, '-c', blocks.join('\n')], { PYTHONPATH: site });
     };
-    expect((await outputOf('docs/guides/python.md', 'test_send_all()')).split('\n')).toEqual([
+    expect((await outputOf('docs/guides/python.md')).split('\n')).toEqual([
       expect.stringMatching(/^saving order-1 with fencing token \d{16}$/),
       'building with one of 10 permits',
       'shipping under order/42',
-      'continuing export',
-      "kept with {'step': 'upload'}",
-      'reacquired for at most 10 s: True',
-      "[('index/a', 'exclusive'), ('index/b', 'shared')]",
-      "The lock 'order-2' is held by 'billing' True",
       '',
     ]);
     expect(await outputOf('README.md')).toMatch(/^order-3 \d+\n$/);
+    const unitTest = [PYTHON, '-m', 'pytest', '-p', 'no:cacheprovider', 'test_outbox.py'];
+    expect(await run(TESTING_EXAMPLES, unitTest, { PYTHONPATH: site })).toContain('1 passed');
   });
 });
 
 describe.skipIf(goMissing).concurrent('Go', () => {
-  const isBilling = (code: string): boolean => code.startsWith('package billing');
-
   // Without HOLDFAST_URL, the examples get a server of their own.
   test('go test -race, with the examples', async () => {
     const command = ['go', 'test', '-race', '-count=1', '-parallel=16', '-v'];
@@ -93,30 +89,21 @@ describe.skipIf(goMissing).concurrent('Go', () => {
   test('a module of its own runs the examples of the guide and of the README', async () => {
     const module = join(folder.path, 'module');
     const [install] = await codeBlocks('docs/guides/go.md', 'sh');
-    const [program, ...fragments] = (await codeBlocks('docs/guides/go.md', 'go')).filter(
-      (code) => !isBilling(code),
-    );
+    const [program, ...fragments] = await codeBlocks('docs/guides/go.md', 'go');
     await mkdir(join(module, 'fragments'), { recursive: true });
-    // The Python examples run at the same time, with the same names.
     const rest = goProgramOf([...fragments, ...(await codeBlocks('README.md', 'go'))]);
     await writeFile(join(module, 'main.go'), program);
-    await writeFile(
-      join(module, 'fragments/main.go'),
-      rest.replaceAll(/"(backup|export|scheduler|order-2|machine-7?)"/g, '"go-$1"'),
-    );
+    await writeFile(join(module, 'fragments/main.go'), rest);
     await run(module, ['sh', '-ec', `go mod init example\n${install}`], { CHECKOUT: ROOT });
     expect(await run(module, ['go', 'run', '.'])).toMatch(/^saving with fencing token \d{16}\n$/);
     expect(await run(module, ['go', 'run', './fragments'])).toMatch(
-      /^there is no leader\ncontinuing go-export\nleadership 1\nleadership 2\nworker-7 holds go-machine-7\nheld by billing true\norder-3 \d+\n$/,
+      /^leadership 1\nleadership 2\norder-3 \d+\n$/,
     );
   });
 
-  test("the guide's unit test passes", async () => {
+  test('the example of a unit test passes', async () => {
     const module = join(folder.path, 'billing');
-    await mkdir(module);
-    for (const [i, code] of (await codeBlocks('docs/guides/go.md', 'go')).filter(isBilling).entries()) {
-      await writeFile(join(module, `example${i}_test.go`), code);
-    }
+    await cp(TESTING_EXAMPLES, module, { recursive: true });
     const [install] = await codeBlocks('docs/guides/go.md', 'sh');
     const script = `go mod init billing\n${install}go vet; go test -v`;
     const env = { CHECKOUT: ROOT };

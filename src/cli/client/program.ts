@@ -166,7 +166,7 @@ holdfast get --json deploy | jq .held`,
 holdfast ls order-
 holdfast ls --owner root@web-1 | cut -f 1`,
   )
-    .option('--owner <label>', 'only locks held by this owner')
+    .option('--owner <label>', 'only locks held by this owner, or by its sessions')
     .action((prefix: string | undefined, flags: ListFlags) =>
       respond(flags, async () => (await import('./states.ts')).ls(prefix, flags)),
     );
@@ -247,7 +247,10 @@ holdfast force-release --owner billing-7 --yes --reason "leaked locks"`,
     )
     .option('--prefix <prefix>', 'instead of one lock: the claims on all locks with this prefix')
     .option('--owner <label>', 'instead of one lock: all claims of this owner, or of its sessions')
-    .option('--yes', 'release the claims that match --prefix and --owner, instead of only showing them')
+    .option(
+      '--yes',
+      'release the claims that match --prefix and --owner, instead of only showing them; exits with 0 even if none match',
+    )
     .action((name: string | undefined, flags: ForceFlags) =>
       respond(flags, async () =>
         name === undefined
@@ -279,7 +282,7 @@ function addJobs(program: Command): void {
   clientCommand(
     group,
     'reset <name> <key>',
-    'delete the record of a firing, so that it can run again (admin only)',
+    'delete the record of a firing, so that it can run again (admin only); exit with 64 if it has none, and with 75 while it runs',
     'holdfast jobs reset nightly 2027-01-31',
   ).action((name: string, key: string, flags: ServiceFlags) =>
     respond(flags, async () => (await load()).reset(name, key, flags)),
@@ -345,11 +348,14 @@ function addWait(program: Command): void {
     'holdfast wait --timeout 15m',
   )
     .addOption(
-      new Option('--timeout <duration>', 'exit with 75 if the cluster has not settled by then')
+      new Option(
+        '--timeout <duration>',
+        'exit with 75 if the cluster has not settled by then, or with 69 if no server has responded',
+      )
         .argParser(duration(0))
         .default(600_000, '10m'),
     )
-    .option('--no-standby', 'do not wait for standby copies')
+    .option('--no-standby', 'do not wait for standby copies, as when a process lacks the memory for them')
     .action((flags: WaitFlags) => respond(flags, async () => (await import('./wait/wait.ts')).wait(flags)));
 }
 

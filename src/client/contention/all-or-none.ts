@@ -1,5 +1,5 @@
 /**
- * Acquires several locks or none (docs/guides/clients.md#groups).
+ * Acquires several locks or none (docs/internals/clients.md#groups).
  *
  *   acquire the lead, with the wait ─► request the others, without it ─► all are held
  *          ▲                                 │ the first that is rejected is the next lead

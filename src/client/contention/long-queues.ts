@@ -1,5 +1,5 @@
 /**
- * Keeps the waits for which a lock's queue in the service has no position (docs/guides/clients.md#long-queues).
+ * Keeps the waits for which a lock's queue in the service has no position (docs/internals/clients.md#long-queues).
  *
  *   `queue_full` ─► paused ─► round: the oldest waits are sent ─ none is left ─► ended
  *                     ▲         │  ▲ all were accepted: twice as many

@@ -61,6 +61,13 @@ interface Running {
  * Calls `next` for requests whose token is the highest so far, and rejects all others. It is only for a resource
  * that one process serves, whatever the store: it can't wait for a handler in another process. Otherwise let the
  * database check the token, as `fencedUpdate` does.
+ *
+ * It responds with 412 if a higher token was seen, with `fencingToken` and `highestToken` in the body; with
+ * 428 if the token is missing, except for GET, HEAD and OPTIONS; with 400 if the header is not one integer
+ * from 1 to 2^53 − 1, or the resource has no name of at most 512 characters; and with 503, and a process
+ * warning, if the store failed or is full.
+ *
+ * With `node:http`, call it as `fence(request, response, () => handler(request, response))`.
  */
 export function fenceRequests<Request extends FencedRequest>(
   options: FenceOptions<Request>,

@@ -14,6 +14,10 @@ interface Seen {
   readonly atMs: number;
 }
 
+/**
+ * Holds the tokens of `resourcesMax` resources, by default 100,000, and then rejects new ones. With `keptMs`,
+ * it first forgets a resource whose last write is older than that.
+ */
 export class MemoryTokens implements TokenStore {
   /** Ordered by the time of the last write, oldest first. */
   readonly #seen = new Map<string, Seen>();

@@ -34,6 +34,10 @@ return replies`;
  * StaleTokenError for a stale writer. The highest token is stored under the key `fence`.
  *
  * Use it for reads too. They store the token, so no earlier holder can change what you have read.
+ *
+ * A command can have 7,997 values. These can have 100,000, still in one atomic step: SADD, SREM, HSET, HMSET,
+ * HDEL, LPUSH, RPUSH, LPUSHX, RPUSHX, ZADD, ZREM, GEOADD, PFADD and XDEL. Any other long command rejects with
+ * a `RangeError` and writes nothing.
  */
 export async function fencedCommand(
   client: RedisClient,

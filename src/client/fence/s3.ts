@@ -62,6 +62,9 @@ const CHANGED = new Set([412, 409]);
  * Replaces a JSON document with what `change` returns for it, and stores the `fencingToken` in it.
  * `change` is called once, when earlier holders can no longer write, and gets `{}` for a new object.
  * Rejects with StaleTokenError for a late writer. All writers of the object must use this function.
+ *
+ * The store must support `If-Match` and `If-None-Match` in `PutObject`. A document with an integer that
+ * JavaScript would round is rejected.
  */
 export function fencedPut<Stored = Document>(
   client: S3Client & S3Reader,

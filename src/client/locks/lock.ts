@@ -90,6 +90,9 @@ export interface Lock extends AsyncDisposable {
    * Stops renewing the lock without releasing it, and returns a handle for `Holdfast.adopt`. Unless it is
    * adopted, the lock ends with its TTL. Afterwards this object does not hold the lock, and releasing it
    * does nothing. Throws if the lock is not held or belongs to a session.
+   *
+   * If the handover fails, call `Holdfast.release` with the handle's name and lock token. That has no effect
+   * once somebody has adopted it. For a group, detach each lock.
    */
   detach(): LockHandle;
   /** Like `release`, but never rejects. If the lock can't be released, it ends with its TTL. */

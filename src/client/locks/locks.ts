@@ -98,6 +98,9 @@ export class Locks {
    * Acquires all these locks or none. Callers whose groups overlap can't
    * deadlock, and one of them succeeds. `waitMs` is the
    * limit for all of them together. The result is in the order of `names`.
+   *
+   * Under a rate limit or overload, a group slows down to leave capacity for other calls. It goes on while it
+   * makes progress, even beyond its wait: 1,500 locks at 50 requests per second take 30 s.
    */
   async acquireAll(names: readonly string[], options: AcquireOptions = {}): Promise<LockGroup> {
     if (!Array.isArray(names)) throw wrong('the names of acquireAll', 'an array', names);

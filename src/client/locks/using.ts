@@ -16,11 +16,18 @@ export interface UsingOptions extends AcquireOptions {
   /**
    * After `work` has succeeded, leaves the lock held for this long, so that nobody repeats the work:
    * 1,000–86,400,000 ms. After a failure or a loss, also by `close`, it is released at once. Default 0.
+   *
+   * If the service can't be reached then, the call rejects although the work is done.
    */
   readonly keepMs?: number | undefined;
   /**
    * If this call runs inside the `work` of another re-entrant `using` for the same lock and client, it
    * shares that lock instead of acquiring it. Both calls need the option. Not available in browsers.
+   *
+   * The outer call's TTL, owner and metadata apply, and the call that ends last releases the lock. Inner
+   * calls that run concurrently do not exclude each other. One may ask for `shared` inside `exclusive`. Any
+   * other change of mode or limit is a `mode_conflict`, and so are more `permits`, `downgrade` and `detach`
+   * while calls share the lock.
    */
   readonly reentrant?: boolean | undefined;
 }

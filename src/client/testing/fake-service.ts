@@ -29,6 +29,10 @@ export interface ExpireOptions {
 /**
  * A lock service in the memory of this process. It works with real and fake timers. A lock that a test
  * leaves held does not keep the process alive.
+ *
+ * With fake timers, setting the date forward is like a machine that slept: the time passes without renewals.
+ * The grace period of a client's `close` ends on the fake or the real clock, whichever gets there first.
+ * During an outage, a call or a client's `close` ends only when you advance the clock.
  */
 export class FakeService implements AsyncDisposable {
   readonly #networks = new Map<Holdfast, FakeNetwork>();

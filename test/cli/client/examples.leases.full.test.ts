@@ -54,7 +54,7 @@ const EXAMPLES = [
 const matching = (pattern: RegExp): string[] => EXAMPLES.filter((example) => pattern.test(example));
 const LOCKING = matching(/holdfast (run|acquire) /);
 const WITH_TOKEN = matching(/^holdfast (renew|release|verify)\b/);
-const READING = matching(/^holdfast (get|ls|top|watch|wait|force-release)\b/);
+const READING = matching(/^holdfast (get|blocked|ls|top|watch|wait|force-release)\b/);
 /** These examples acquire no lock. The tests of jobs, shards and completion run them against a server. */
 const OTHERS = matching(/holdfast (jobs|shards|completion) /);
 

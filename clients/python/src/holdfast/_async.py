@@ -298,6 +298,8 @@ class _Locks(Acquirer):
         """Returns a decorator that derives the name of the lock from the arguments of each call.
 
         name: a template such as "order/{order.id}", or a function that gets the arguments.
+
+        `Holdfast.locked` lists the values that a template rejects.
         """
 
         def decorate(function: Callable[P, Awaitable[R]]) -> Callable[P, Coroutine[Any, Any, R]]:
@@ -352,6 +354,9 @@ class _Locks(Acquirer):
 
         stop: an event that cancels the campaign. It sets the leader's `ended`, and the lock stays held until
             `lead` has returned. If there is no result of `lead`, the call returns None.
+
+        Cancelling the task ends the campaign too, even if the lock is lost meanwhile. On Python 3.10, `lead`
+        must let that cancellation pass.
         """
         check_work("lead", lead)
         options = with_stop(options, stop)
@@ -409,7 +414,10 @@ class AsyncHoldfast(_Locks, BaseClient):
         return super()._core()
 
     async def session(self, *, ttl: Seconds | None = None, owner: str | None = None) -> AsyncSession:
-        """Opens a session, whose locks are renewed and released together. The defaults are the client's."""
+        """Opens a session, whose locks are renewed and released together. The defaults are the client's.
+
+        Use it as `async with await client.session()`.
+        """
         session: AsyncSession = await self._open_session(AsyncSession, ttl, owner).run_async()
         return session
 

@@ -1,4 +1,4 @@
-"""Acquires several locks or none, with the algorithm that docs/guides/clients.md describes."""
+"""Acquires several locks or none, with the algorithm that docs/internals/clients.md describes."""
 
 from __future__ import annotations
 

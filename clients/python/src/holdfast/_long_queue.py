@@ -1,4 +1,4 @@
-"""The waits for one lock that don't fit into the service's queue. See docs/guides/clients.md.
+"""The waits for one lock that don't fit into the service's queue. See docs/internals/clients.md.
 
     pausing -> a round is open -> the next round, twice as wide     no wait got `queue_full`
                       `---------> pausing, then a round of one      otherwise

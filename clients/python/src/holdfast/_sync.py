@@ -107,13 +107,18 @@ class Lock(OneLock, _Blocking):
     """A held lock, which renews itself. As a context manager it is released at the end of the block."""
 
     def renew(self, *, ttl: Seconds | None = None, metadata: Mapping[str, Any] | None = None) -> None:
-        """Renews the lock now. A `ttl` also applies to later renewals, and `metadata` replaces the old."""
+        """Renews the lock now. A `ttl` also applies to later renewals, and `metadata` replaces the old.
+
+        It also works after `max_hold`. Calls for one lock take turns, and that wait counts toward `timeout`.
+        """
         self._renew(ttl, metadata).run()
 
     def extend(self, additional_time: Seconds, replace_ttl: bool = False) -> None:
         """Renews with `additional_time` as the TTL, plus the remaining time unless `replace_ttl` is set.
 
         Fails with the code `ttl_pending` if the lock could not be trusted for that long.
+
+        This replaces the lock's TTL. So for redis-py's `reacquire()`, pass the original TTL to `renew`.
         """
         self._extend(additional_time, replace_ttl).run()
 
@@ -155,6 +160,15 @@ class LockContext(Blocks[H]):
     """Holds a lock during a `with` block, or during each call of the function that it decorates.
 
     Leaving the block raises `LockLostError` if the lock was lost meanwhile.
+
+    Each block releases its own claim, on whichever thread it ends, so one object can serve all requests, also
+    in an `ExitStack`. If different functions call `__enter__` and `__exit__` directly while blocks overlap,
+    the calls can't be paired, and the last exit releases all their claims.
+
+    A signal handler can raise at any point. A `with` statement on this object and the decorators always
+    release. One on a `Lock` or `Session` releases at the latest when that is garbage-collected (CPython up to
+    3.15), which a stored traceback delays. A `finally` clause or an `ExitStack`'s exit can be skipped, and
+    the lock then stays held until you release it or close the client.
     """
 
     def __enter__(self) -> H:
@@ -211,6 +225,17 @@ class _Locks(Acquirer):
         """Returns a decorator that derives the name of the lock from the arguments of each call.
 
         name: a template such as "order/{order.id}", or a function that gets the arguments.
+
+        The name must be the same in every process. So a template raises `BadRequestError` for sets, dicts
+        with several items and default reprs, at any depth. It does so for a `(str, Enum)` on Python 3.10,
+        because 3.11 changes its text; "{region.value}" keeps the name of 3.10.
+
+        It also rejects a value that would not exclude an equal one: the float 42.0, Decimal("1.50"), or a
+        datetime with an offset from UTC. Give it a format, such as "{amount:.2f}", or convert the time to
+        UTC.
+
+        What the client can't judge works, with one warning per type: a class with its own `__str__`, or a
+        format such as "%B". A function's result is checked only for memory addresses.
         """
 
         def decorate(function: Callable[P, R]) -> Callable[P, R]:
@@ -309,7 +334,15 @@ class Session(BaseSession, _Locks, _Blocking):
 
 
 class Holdfast(_Locks, BaseClient):
-    """A blocking client. Threads can share it, and a child process can go on using it after a fork."""
+    """A blocking client. Threads can share it, and a child process can go on using it after a fork.
+
+    The parent's locks and sessions count as lost in the child. A client can be pickled, with its key, unless
+    it has an `ssl_context`. One that is garbage-collected closes its socket once its locks have ended, and
+    none delays the interpreter's exit by more than half a second.
+
+    Log handlers and the `api_key` function may block, because they don't run on the thread that renews the
+    locks. A garbage collection that takes two thirds of a TTL can lose locks.
+    """
 
     def session(self, *, ttl: Seconds | None = None, owner: str | None = None) -> Session:
         """Opens a session, whose locks are renewed and released together. The defaults are the client's."""
@@ -335,7 +368,8 @@ class Holdfast(_Locks, BaseClient):
         The first caller runs `work` under the lock `name`. The others wait, by default without a limit, and
         return as soon as it has succeeded. If it raises, loses the lock or dies, the next caller runs it.
         Once the lock's `lost` is set, `work` has failed whatever it returns. `close` lets it finish.
-        If the success can't be recorded, the error has the code `not_recorded`.
+        If the success can't be recorded, the error has the code `not_recorded`. Work that is or returns a
+        generator or coroutine raises `TypeError`, because a call would not run its body.
 
         keep: how long a success is remembered. By default 24 hours, and while it is among the job's last 100.
         stop: an event that cancels the call, which raises an error with the code `cancelled`. It sets the
@@ -387,7 +421,11 @@ class Holdfast(_Locks, BaseClient):
                 return
 
     def force_release(self, name: str, *, reason: str, fencing_token: int | None = None) -> int:
-        """Ends all claims on a lock, or only one, and returns their number. It needs the `admin` right."""
+        """Ends all claims on a lock, or only one, and returns their number. It needs the `admin` right.
+
+        If it may have taken effect, it fails with `outcome_unknown`, because a retry could evict the next
+        holder.
+        """
         return int((self._force_release(name, reason, fencing_token).run())["released"])
 
     def close(self, *, release: bool = True, grace: Seconds | None = None) -> None:

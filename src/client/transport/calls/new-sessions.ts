@@ -1,5 +1,5 @@
 /**
- * Paces the acquires of new sessions (docs/guides/clients.md#new-sessions). Each takes the service several steps
+ * Paces the acquires of new sessions (docs/internals/clients.md#new-sessions). Each takes the service several steps
  * that its admission doesn't see, so tens of thousands at once would crowd out the keep-alives.
  *
  *   deferred ─its turn─► counted ─response, end, NEW_ACQUIRE_MS─► free

@@ -11,7 +11,7 @@ import java.util.TreeMap;
 import java.util.concurrent.ThreadLocalRandom;
 
 /**
- * Acquires the locks of a group, as docs/guides/clients.md describes. It runs on the caller's
+ * Acquires the locks of a group, as docs/internals/clients.md describes. It runs on the caller's
  * thread.
  *
  * <pre>

@@ -28,6 +28,20 @@ import javax.net.ssl.SSLContext;
  *
  * The client can't stop work that ignores {@link Held#lost}. Pass the fencing token to the
  * resource, which must reject lower tokens than it has seen.
+ *
+ * <p>The client has its own daemon threads, and neither uses the common pool nor pins virtual
+ * threads. A callback, token function or log handler that blocks delays neither renewals nor the
+ * loss signal. After 30 seconds without a lock, call or watch, it closes its socket and ends its
+ * threads until the next call. It ignores the JVM's proxy settings.
+ *
+ * <p>It survives an {@link OutOfMemoryError} in one of its threads, and a call that was hit throws
+ * {@link UnavailableException}. But while the heap stays full or no thread can start, it can
+ * neither renew nor signal a loss, so only {@link Held#isHeld} and the fencing token protect you. A
+ * class that failed to initialize can stay unusable, so consider -XX:+ExitOnOutOfMemoryError.
+ *
+ * <p>It logs to the {@link System.Logger} "dev.holdfast": warnings, and each retry at DEBUG. During
+ * the JVM's shutdown java.util.logging drops its handlers, so warnings then go to SLF4J if the
+ * application uses it, and otherwise to standard error.
  */
 public final class Holdfast implements AutoCloseable {
   final Connection connection;

@@ -17,6 +17,10 @@ import java.util.concurrent.locks.Lock;
  * So does each {@link #unlock}, which still counts, and after the last one the thread can acquire
  * it anew. The methods that acquire throw {@link UnavailableException} if no server has responded
  * by the end of their wait and the client's timeout.
+ *
+ * <p>An inner call may ask for a shared lock inside an exclusive hold. Another mode or limit, or
+ * more permits, is a "mode_conflict". A thread that ends without unlocking keeps the lock, unless
+ * the request has a {@link LockRequest#maxHold}.
  */
 public final class HoldfastLock implements Lock {
   private record Key(Keeper client, String name) {}

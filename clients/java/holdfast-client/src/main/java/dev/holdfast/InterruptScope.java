@@ -24,6 +24,8 @@ public final class InterruptScope implements AutoCloseable {
   /**
    * Ends the scope. No interrupt of it arrives afterwards, and if it has set the current thread's
    * interrupt status, that is cleared.
+   *
+   * <p>Java can't count interrupts, so a second one from elsewhere is cleared with it.
    */
   @Override
   public void close() {

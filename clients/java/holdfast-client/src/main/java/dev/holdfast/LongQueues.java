@@ -13,7 +13,7 @@ import java.util.concurrent.ThreadLocalRandom;
 
 /**
  * Keeps the waits in order that a lock's full queue has no room for, and retries only the oldest,
- * as docs/guides/clients.md describes. It runs on the event loop.
+ * as docs/internals/clients.md describes. It runs on the event loop.
  *
  * <pre>
  * "queue_full" ─► pause ─► a round of one wait ─ all accepted ─► a round of twice as many ─► …

@@ -8,7 +8,7 @@ import java.util.Map;
 import java.util.Set;
 
 /**
- * Limits the acquires that new sessions have in flight, as docs/guides/clients.md describes. A
+ * Limits the acquires that new sessions have in flight, as docs/internals/clients.md describes. A
  * session's first acquires cost the service three commits each. It runs on the event loop.
  */
 final class NewSessions {

@@ -15,6 +15,24 @@ import net.javacrumbs.shedlock.support.LockException;
  * Keeps ShedLock's locks in Holdfast, each as a {@link Lease} under its own name. As in ShedLock's
  * own providers, lockAtLeastFor counts from the attempt. lockAtMostFor counts from the grant. Both
  * run on a monotonic clock.
+ *
+ * <p>A lockAtMostFor of more than 24 hours throws {@link IllegalArgumentException}. Extending a
+ * lock replaces both times, counted from then. After an extension had to be sent twice, a longer
+ * one fails, because the late copy could shorten the lock again.
+ *
+ * <p>In an outage, acquiring throws LockException after the client's timeout, and the job does not
+ * run. An extension retries until it succeeds, the lock ends, or its thread is interrupted, so give
+ * the executor of a KeepAliveLockProvider a thread for each job that can run at once. An unlock
+ * returns after the timeout at the latest, and is retried in the background for 24 hours. Closing
+ * the client waits for it for one more timeout, and retries then go on for lockAtMostFor or until
+ * the JVM exits.
+ *
+ * <p>At shutdown, a running job keeps its lock. Spring Boot waits 30 seconds for the job and then
+ * interrupts it; plain Spring interrupts it after closing the client. A job that ends within 4
+ * seconds of that interrupt releases its lock: closing the client waits 5 seconds for running jobs,
+ * and the JVM's exit waits 10.
+ *
+ * <p>Warnings go to SLF4J as "dev.holdfast.shedlock".
  */
 public class HoldfastLockProvider implements ExtensibleLockProvider {
   private final Holdfast client;

@@ -15,6 +15,18 @@ import org.springframework.integration.support.locks.RenewableLockRegistry;
  * Keeps Spring Integration's locks in Holdfast, each as a re-entrant {@link
  * dev.holdfast.HoldfastLock}. They renew themselves, so the registry needs no scheduler. It does
  * not close the client.
+ *
+ * <p>A TTL under a second is rounded up to one, which is the service's shortest. With a {@link
+ * LockRequest#maxHold} of zero, locks expire as in Spring's own registries: renewLock and entering
+ * the lock again restart its TTL, but entering never shortens the time that is left.
+ *
+ * <p>The exceptions are Spring's. A failure to lock throws CannotAcquireLockException, also for an
+ * invalid TTL, or for entering a lock that is lost or can't be renewed. Unlocking a lost lock
+ * throws ConcurrentModificationException.
+ *
+ * <p>A key with a default toString, an unsorted set or map and a Date are rejected, also inside a
+ * collection or record. Java 17 and 18 also reject the few floats that later versions write with
+ * other digits. A type that the registry can't judge gets one warning.
  */
 public class HoldfastLockRegistry
     implements ExpirableLockRegistry<DistributedLock>, RenewableLockRegistry<DistributedLock> {
