@@ -53,6 +53,8 @@ export interface Workload {
   /** Whether binary acquires and renewals subscribe to the events of their claims. JSON always does. */
   readonly events: boolean;
   readonly tokens: TokenFormat;
+  /** The owner label of every acquire; '' = none. */
+  readonly owner: string;
   /** The error codes that the workload expects and that do not count as errors. */
   readonly expect: readonly string[];
   /** Settings that flags can override. */
@@ -75,6 +77,8 @@ export const rateSchema = z.preprocess(
 const ms = z.int(MS).min(0, MS);
 const ttl = z.int(TTL).min(LIMITS.ttlMsMin, TTL).max(LIMITS.ttlMsMax, TTL);
 const list = 'a list of steps';
+const OWNER = `a string of at most ${LIMITS.ownerBytesMax} bytes`;
+const owner = z.string(OWNER).refine((label) => Buffer.byteLength(label) <= LIMITS.ownerBytesMax, OWNER);
 
 const lockShape = {
   mode: oneOf(['exclusive', 'shared', 'semaphore'], 'exclusive, shared or semaphore').optional(),
@@ -141,6 +145,7 @@ const fileSchema = strict({
   popularity: popularitySchema.default('own'),
   events: z.boolean('true or false').default(false),
   tokens: oneOf(['uuid', 'text'], 'uuid or text').default('uuid'),
+  owner: owner.default(''),
   expect: z.array(z.string('error codes'), 'a list of codes').default([]),
   before: steps.optional(),
   cycle: partShape.cycle.optional(),
@@ -213,6 +218,7 @@ export function parseWorkload(content: unknown, name: string, where = name): Wor
     popularity: file.popularity,
     events: file.events,
     tokens: file.tokens,
+    owner: file.owner,
     expect: file.expect,
     defaults: defaultsSchema.parse(file),
     warnings: warningsOf(file, all, sizeOf(given) > sizeOf(all)).map((text) => `${where}: ${text}`),
@@ -266,6 +272,7 @@ function warningsOf(file: ParsedFile, parts: readonly Part[], hasIdleHolds: bool
       `an acquire's "ttlMs" has no effect within a session`,
     file.events && acquires.length === 0 && '"events" has no effect without an acquire',
     file.tokens === 'text' && acquires.length === 0 && '"tokens" has no effect without an acquire',
+    file.owner !== '' && acquires.length === 0 && '"owner" has no effect without an acquire',
     ...parts.flatMap((part) =>
       opsByStep(part).map(
         (ops, i) =>

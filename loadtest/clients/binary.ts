@@ -97,10 +97,12 @@ export class BinaryCodec implements Codec {
     op.mode = call.mode;
     op.limit = call.limit;
     op.waitMs = call.waitMs;
+    op.ownerAt = op.tokenAt + op.tokenLength;
+    if (call.owner !== '') op.ownerLength = this.bytes.write(call.owner, op.ownerAt);
     if (call.session === undefined) {
       op.ttlMs = call.ttlMs;
     } else {
-      op.sessionAt = op.tokenAt + op.tokenLength;
+      op.sessionAt = op.ownerAt + op.ownerLength;
       op.sessionLength = this.put(op.sessionAt, call.session);
     }
   }

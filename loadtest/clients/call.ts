@@ -23,6 +23,8 @@ export interface Call {
   /** The lock token of an acquire, renew or release. */
   readonly token: Buffer | undefined;
   readonly session: Buffer | undefined;
+  /** The owner label of an acquire; '' = none. */
+  readonly owner: string;
   readonly ttlMs: number;
   readonly mode: number;
   readonly limit: number;

@@ -340,6 +340,7 @@ export class ClientsEngine {
       name: name < 0 ? '' : this.names.nameOf(name),
       token: held?.token,
       session: client.session,
+      owner: this.settings.workload.owner,
       ttlMs: step.ttlMs,
       mode: MODE_NAMES.indexOf(step.mode),
       limit: step.limit,

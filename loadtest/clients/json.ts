@@ -26,6 +26,7 @@ export function acquireFields(call: Call): Record<string, unknown> {
   const fields: Record<string, unknown> = { lockToken: tokenText(call.token!) };
   if (call.session === undefined) fields['ttlMs'] = call.ttlMs;
   else fields['sessionId'] = tokenText(call.session);
+  if (call.owner !== '') fields['owner'] = call.owner;
   if (call.mode !== 0) fields['mode'] = MODE_NAMES[call.mode];
   if (call.limit !== 0) fields['limit'] = call.limit;
   if (call.waitMs !== 0) fields['waitMs'] = call.waitMs;

@@ -209,6 +209,7 @@ export class FramesEngine {
       lock: callsOf(this.parts[part]).find(({ call }) => call === 'acquire'),
       events: this.settings.workload.events,
       tokens: this.settings.workload.tokens,
+      owner: this.settings.workload.owner,
       names: namesOf(this.settings, blocks * this.ops),
       firstId: part * blocks * this.ops,
     };

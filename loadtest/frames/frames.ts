@@ -29,6 +29,7 @@ export interface FrameSettings {
   readonly lock: Lock | undefined;
   readonly events: boolean;
   readonly tokens: TokenFormat;
+  readonly owner: string;
   readonly names: Names;
   /** The id of the first op of the first block. */
   readonly firstId: number;
@@ -44,6 +45,7 @@ export class Frames {
   private readonly headerBytes: number;
   private readonly requestBytes: number;
   private readonly tokenAt: number;
+  private readonly tokenBytes: number;
   private readonly frames: Buffer[] = [];
 
   constructor(kind: FrameKind, settings: FrameSettings) {
@@ -61,8 +63,10 @@ export class Frames {
     };
     write(0);
     this.requestBytes = payload.length / opsPerFrame;
-    // The token is the last field of a request without owner and metadata.
-    this.tokenAt = kind === 'get' || kind === 'cached' ? -1 : this.requestBytes - op.tokenLength;
+    // Only the owner follows the token.
+    const tailBytes = op.tokenLength + op.ownerLength;
+    this.tokenAt = kind === 'get' || kind === 'cached' ? -1 : this.requestBytes - tailBytes;
+    this.tokenBytes = op.tokenLength;
     this.headerBytes = maskedHeaderBytes(payload.length);
     this.frameBytes = this.headerBytes + payload.length;
     this.bytes = Buffer.alloc(this.frameBytes * blocks);
@@ -104,7 +108,7 @@ export class Frames {
 
   /** Gives each name the token that it has in `source`. */
   copyTokens(source: Frames): void {
-    const tokenBytes = this.requestBytes - this.tokenAt;
+    const { tokenBytes } = this;
     for (let block = 0; block < this.frames.length; block++) {
       for (let i = 0; i < this.ops; i++) {
         const from = source.startOf(block) + i * source.requestBytes + source.tokenAt;
@@ -122,7 +126,7 @@ export class Frames {
   countTokens(block: number, count: number): void {
     if (this.tokenAt < 0) return;
     const { view, ops, requestBytes } = this;
-    let end = this.startOf(block) + requestBytes;
+    let end = this.startOf(block) + this.tokenAt + this.tokenBytes;
     if (!this.isText) {
       for (let i = 0; i < ops; i++, end += requestBytes) view.setUint32(end - 4, count, true);
       return;
@@ -172,7 +176,10 @@ function fillOp(op: Op, kind: FrameKind, index: number, settings: FrameSettings)
     op.limit = lock.limit;
   }
   op.tokenLength = TOKEN_BYTES[settings.tokens];
-  op.bytes = Buffer.concat([Buffer.from(nameOf(index)), Buffer.alloc(op.tokenLength)]);
+  const owner = kind === 'acquire' ? settings.owner : '';
+  op.bytes = Buffer.from(nameOf(index) + '\0'.repeat(op.tokenLength) + owner);
   op.keyLength = nameBytes;
   op.tokenAt = nameBytes;
+  op.ownerAt = nameBytes + op.tokenLength;
+  op.ownerLength = op.bytes.length - op.ownerAt;
 }

@@ -21,7 +21,12 @@ const OUTCOME_UNKNOWN = 24;
 const LOAD =
   '--workload client-example --rate 4000 --seconds 1 --warmup 0 --names 8 --ops-per-frame 4 --sockets 1';
 
-const tokenOf = (request: Buffer): string => request.subarray(-22).toString();
+const OWNER = 'orders@web-5d8f7c9b6-x2kqp:471';
+
+/** Cuts off an acquire's owner, after which every request ends with its token. */
+const withoutOwner = (request: Buffer): Buffer =>
+  request[2] === Kind.acquire ? request.subarray(0, request.length - request.readUInt16LE(15)) : request;
+const tokenOf = (request: Buffer): string => withoutOwner(request).subarray(-22).toString();
 
 function response(request: Buffer, status: number, fencingToken = 0): Buffer {
   const bytes = Buffer.alloc(32);
@@ -81,9 +86,12 @@ describe.each([FramesEngine, ClientsEngine])('$name', (Engine) => {
   test("sends the TypeScript client's acquires, and marks only the releases of granted locks", async () => {
     const { acquires, releases, granted } = await record(Engine, 'holdfast.v1.1.bin');
     for (const request of acquires) {
-      const name = request.subarray(-22 - request.readUInt16LE(12), -22).toString();
+      const name = withoutOwner(request)
+        .subarray(-22 - request.readUInt16LE(12), -22)
+        .toString();
       const call = new Call(Kind.acquire, name, tokenOf(request), 0);
       const out = new Writer();
+      call.params = { ...call.params, owner: OWNER };
       writeCall(out, Object.assign(call, { id: request.readUInt32LE(4), ttlMs: 10_000, waitMs: 5_000 }));
       expect(request).toEqual(Buffer.from(out.view.buffer, out.view.byteOffset, out.length));
     }
@@ -110,7 +118,7 @@ describe.each([FramesEngine, ClientsEngine])('$name', (Engine) => {
       // By lock token: the releases that it needs. Only the last of them succeeds.
       const held = new Map<string, number>();
       const result = await run(Engine, ['--workload', workload, '--rate', '16'], (request) => {
-        const token = request.subarray(-16).toString('hex');
+        const token = withoutOwner(request).subarray(-16).toString('hex');
         if (request[2] === Kind.renew) return response(request, 200, 1);
         const isAcquire = request[2] === Kind.acquire;
         const left = isAcquire ? 3 : held.get(token)! - 1;

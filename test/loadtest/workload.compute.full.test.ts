@@ -94,6 +94,7 @@ describe('the grammar', () => {
     [{ cycle: ['get'], mix: [{ weight: 1, cycle: ['get'] }] }, /either a cycle or a mix/],
     [{ mix: [{ weight: 0, cycle: ['get'] }] }, /mix\[0\]\.weight is 0; allowed: a number above 0/],
     [{ cycle: ['get'], rate: 'fast' }, /rate is "fast"; allowed: a number above 0/],
+    [{ cycle: ['acquire'], owner: 'é'.repeat(129) }, /owner is .*; allowed: a string of at most 256 bytes/],
     [{ cycle: ['get'], tempo: 3 }, /tempo is not a setting; allowed: about, protocol/],
     [{ cycle: ['renew'] }, /renews or releases without holding a lock/],
   ])('%j is rejected with the location of the error', (content, message) => {
