@@ -2,8 +2,7 @@
  * Writes the machine's decisions as bytes: the entries of the journal. docs/internals/journal.md
  * has the full grammar. In short:
  *
- *   entry     := version:u8 (time | effect)*
- *   time      := 0xf0 ms:u48                                when the following effects were committed
+ *   entry     := version:u8 (time | base | common | effect)*      the first three: shared-values.ts
  *   effect    := head:u8 slot:varint number:varint body     head = kind | flags
  *   granted   := claim                                      its fencing token is `number`
  *   renewed   := meant ttlMs:varint [metadataLength:varint metadata]
@@ -54,12 +53,33 @@ import {
   writeClaim,
   writeStub,
 } from './records.ts';
+import {
+  BASE_BYTES_MAX,
+  BASE_HEAD,
+  Common,
+  putBase,
+  putTime,
+  TIME_BYTES,
+  TIME_HEAD,
+} from './shared-values.ts';
+import type { Arena } from '../table/arena.ts';
 import { EndReason, WithdrawReason, RowKind } from '../table/row-kinds.ts';
 import type { Slot } from '../slot.ts';
 import type { FiringEvent } from './trail.ts';
 import type { TrailWriter } from './trail-writer.ts';
 
+/** Each effect is complete by itself. */
 export const ENTRY_VERSION = 1;
+/** The effects share a base and common fields. 0.12.0 can't read it. */
+export const COMPACT_VERSION = 2;
+
+/**
+ * Counters begin at the clock's microseconds (worker/ops/slots/token-floor.ts), so those of slots that were first used
+ * within a second of each other differ by less than this. A base this far below one of them gives each three bytes.
+ */
+const BASE_MARGIN = 2 ** 20;
+/** A number further above the base would save at most a byte, so it gets a new base. */
+const ABOVE_BASE_MAX = 2 ** 42 - 1;
 
 export const EffectKind = {
   granted: 1,
@@ -98,14 +118,13 @@ const WITH_OWNER = 0x10;
 /** Flag of `joined`: the slot has locks of the session. */
 const JOINED_ACTIVE = 0x10;
 
-const TIME_HEAD = 0xf0;
-export const TIME_BYTES = 1 + 6;
-
 export const SLOT_MAX = 0xffff;
 const KIND_BITS = 0x0f;
-const HEAD_BYTES_MAX = 1 + 3 + 8;
+/** With a new base, after which the number has three bytes. */
+const HEAD_BYTES_MAX = BASE_BYTES_MAX + 1 + 3 + 3;
 const RAISED_BYTES_MAX = HEAD_BYTES_MAX + 8;
-const EFFECT_ONE_MAX = HEAD_BYTES_MAX + CLAIM_BYTES_MAX;
+/** Common fields take one more byte than the same fields in a claim. */
+const EFFECT_ONE_MAX = HEAD_BYTES_MAX + CLAIM_BYTES_MAX + 1;
 
 /** The maximum size of the effect for a waiter that is granted or leaves, or for a claim that expires. */
 export const SHORT_EFFECT_BYTES_MAX = HEAD_BYTES_MAX + 4 + 8;
@@ -123,14 +142,6 @@ export const OWN_BYTES_MAX =
  */
 export const EFFECT_BYTES_MAX = OWN_BYTES_MAX + 4 * SHORT_EFFECT_BYTES_MAX + JOB_EFFECT_BYTES_MAX;
 
-/** Writes the time of the following effects, and returns its end. */
-export function putTime(view: DataView, at: number, timeMs: number): number {
-  view.setUint8(at, TIME_HEAD);
-  view.setUint32(at + 1, timeMs, true);
-  view.setUint16(at + 5, timeMs / 2 ** 32, true);
-  return at + TIME_BYTES;
-}
-
 /** The entry that is being filled. One object is reused: `reset` begins the next entry in the same bytes. */
 export class EffectWriter extends ByteWriter {
   /** Bytes reserved before the entry for the header of a storage engine. */
@@ -145,10 +156,19 @@ export class EffectWriter extends ByteWriter {
   readonly hasAllRenewals: boolean;
   /** The rows that the effects changed or removed, as `granted` or `queued` would add them again (undo.ts). */
   oldRows: EffectWriter | undefined = undefined;
+  /** Whether the entry has COMPACT_VERSION. */
+  isCompact = false;
+  private readonly upgrade: Slot['upgrade'];
+  private base = 0;
+  private readonly common = new Common();
 
-  /** @param capacity bytes in total, headroom included */
-  constructor(capacity: number, headroom: number, trail?: TrailWriter) {
+  /**
+   * @param capacity bytes in total, headroom included
+   * @param upgrade once it is final, the entries that begin are compact
+   */
+  constructor(capacity: number, headroom: number, trail?: TrailWriter, upgrade?: Slot['upgrade']) {
     super(new Uint8Array(capacity), headroom);
+    this.upgrade = upgrade;
     this.headroom = headroom;
     this.trail = trail;
     this.hasAllRenewals = trail?.hasAllRenewals ?? false;
@@ -157,15 +177,16 @@ export class EffectWriter extends ByteWriter {
 
   reset(): void {
     this.at = this.start = this.headroom;
-    this.count = 0;
-    this.u8(ENTRY_VERSION);
+    this.count = this.base = this.common.at = 0;
+    this.isCompact = this.upgrade?.isFinal ?? false;
+    this.u8(this.isCompact ? COMPACT_VERSION : ENTRY_VERSION);
     this.oldRows?.reset();
   }
 
   /** Puts the wall clock's time in front of the effects, so that no op pays for it. Takes TIME_BYTES of the headroom. */
   stamp(wallMs: number): void {
     this.start = this.headroom - TIME_BYTES;
-    this.bytes[this.start] = ENTRY_VERSION;
+    this.bytes[this.start] = this.isCompact ? COMPACT_VERSION : ENTRY_VERSION;
     putTime(this.view, this.start + 1, wallMs);
   }
 
@@ -205,13 +226,7 @@ export class EffectWriter extends ByteWriter {
   /** The number of the effect is the claim's fencing token. */
   granted(slot: Slot, row: number): void {
     this.trail?.granted(slot, row);
-    this.begin(
-      EffectKind.granted | claimFlags(slot, row),
-      slot,
-      slot.claims.fencingToken(row),
-      EFFECT_ONE_MAX,
-    );
-    writeClaim(this, slot, row);
+    this.claim(EffectKind.granted, slot, row);
   }
 
   /**
@@ -222,13 +237,7 @@ export class EffectWriter extends ByteWriter {
   queued(slot: Slot, row: number, hasEvent = true): void {
     if (hasEvent) this.trail?.queued(slot, row);
     else this.trail?.none(slot);
-    this.begin(
-      EffectKind.queued | claimFlags(slot, row),
-      slot,
-      slot.claims.fencingToken(row),
-      EFFECT_ONE_MAX,
-    );
-    writeClaim(this, slot, row);
+    this.claim(EffectKind.queued, slot, row);
   }
 
   // The effects below take the slot's counter as their number.
@@ -344,21 +353,16 @@ export class EffectWriter extends ByteWriter {
 
   /** Like `joined` with the state `pending` for each of `slots`, but several times faster. Advances the slot's counter. */
   joinedPending(slot: Slot, row: number, slots: readonly number[]): void {
-    if (this.bytesLeft() < slots.length * JOINED_BYTES_MAX)
-      throw new RangeError('the entry has no space for an effect');
+    this.reserve(slots.length * JOINED_BYTES_MAX);
     const { view, trail } = this;
     const [hash, session] = [slot.claims.hash(row), slot.claims.fencingToken(row)];
-    let { at } = this;
     for (const of of slots) {
       const number = ++slot.counter;
       trail?.none(slot);
-      view.setUint8(at, EffectKind.joined);
-      at = putVarint(view, putVarint(view, at + 1, slot.number), number);
+      const at = this.putHead(EffectKind.joined, slot.number, number);
       view.setInt32(at, hash, true);
-      at = putVarint(view, putVarint(view, at + 4, number - session), of);
+      this.at = putVarint(view, putVarint(view, at + 4, number - session), of);
     }
-    this.at = at;
-    this.count += slots.length;
   }
 
   /** Call this before the change is applied. Without an `event`, the audit trail doesn't show it. */
@@ -369,6 +373,37 @@ export class EffectWriter extends ByteWriter {
     writeJobChange(this, change, slot.jobTable().clockMs);
   }
 
+  /** Begins an effect without checking for space. Returns the offset of its body; the caller must advance `at`. */
+  putHead(head: number, slot: number, number: number): number {
+    let aboveBase = number - this.base;
+    if ((aboveBase < 0 || aboveBase > ABOVE_BASE_MAX) && this.isCompact) {
+      aboveBase = Math.min(number, BASE_MARGIN);
+      this.putBase(number - aboveBase);
+    }
+    const { view, at } = this;
+    this.count++;
+    view.setUint8(at, head);
+    return putVarint(view, putVarint(view, at + 1, slot), aboveBase);
+  }
+
+  /** In a compact entry, call this before the head of a claim. `at` is the row's position in the arena. */
+  putCommon(arena: Arena, at: number): void {
+    const ownerAt = arena.keyAt(at) + arena.keyLength(at) + arena.tokenLength(at);
+    this.common.write(
+      this,
+      arena.ttlMs(at),
+      arena.view,
+      ownerAt,
+      arena.ownerLength(at),
+      arena.principalLength(at),
+    );
+  }
+
+  private putBase(base: number): void {
+    this.base = base;
+    this.at = putBase(this.view, this.at, base);
+  }
+
   private meant(head: number, slot: Slot, row: number, more = 0): void {
     const { claims } = slot;
     this.begin(head, slot, slot.counter, SHORT_EFFECT_BYTES_MAX + more);
@@ -376,13 +411,22 @@ export class EffectWriter extends ByteWriter {
     this.varint(slot.counter - claims.fencingToken(row));
   }
 
+  private claim(kind: number, slot: Slot, row: number): void {
+    const { isCompact } = this;
+    this.reserve(EFFECT_ONE_MAX);
+    if (isCompact) this.putCommon(slot.arena, row - slot.arena.base);
+    this.at = this.putHead(kind | claimFlags(slot, row, isCompact), slot.number, slot.fencingToken(row));
+    writeClaim(this, slot, row, isCompact);
+  }
+
   private begin(head: number, slot: Slot, number: number, bytes: number): void {
+    this.reserve(bytes);
+    this.at = this.putHead(head, slot.number, number);
+  }
+
+  private reserve(bytes: number): void {
     // A typed array silently ignores writes past its end.
-    if (this.bytes.length - this.at < bytes) throw new RangeError('the entry has no space for an effect');
-    this.count++;
-    this.u8(head);
-    this.varint(slot.number);
-    this.varint(number);
+    if (this.bytesLeft() < bytes) throw new RangeError('the entry has no space for an effect');
   }
 }
 
@@ -391,6 +435,10 @@ export class Effect extends ClaimRecord {
   /** The range of the whole effect in `bytes`. */
   at = 0;
   end = 0;
+  /** What that range must be read with: the entry's version, and the values that it shares. */
+  version = 0;
+  base = 0;
+  readonly common = new Common();
   kind = 0;
   slot = 0;
   /** The number of the effect in its slot: one more than the counter before it. */
@@ -432,13 +480,14 @@ export function readEffects(
   reader.at = at;
   reader.end = end;
   const version = reader.u8();
-  if (version !== ENTRY_VERSION)
-    throw new JournalError(`entry version ${version} is not supported, only ${ENTRY_VERSION}`, at);
-  effect.timeMs = 0;
+  if (version !== ENTRY_VERSION && version !== COMPACT_VERSION)
+    throw new JournalError(`entry version ${version} is not supported, only up to ${COMPACT_VERSION}`, at);
+  effect.version = version;
+  effect.timeMs = effect.base = effect.common.at = 0;
   while (!reader.done) {
-    if (bytes[reader.at] === TIME_HEAD) {
-      reader.at++;
-      effect.timeMs = reader.u32() + (reader.u8() + 256 * reader.u8()) * 2 ** 32;
+    const head = bytes[reader.at];
+    if ((head & KIND_BITS) === 0 && (head === TIME_HEAD || version === COMPACT_VERSION)) {
+      readShared(head);
       continue;
     }
     effect.at = reader.at;
@@ -448,14 +497,23 @@ export function readEffects(
   }
 }
 
+function readShared(head: number): void {
+  if (head !== TIME_HEAD && head !== BASE_HEAD) return effect.common.read(reader);
+  reader.at++;
+  if (head === BASE_HEAD) effect.base = reader.varint('base', 0, Number.MAX_SAFE_INTEGER);
+  else effect.timeMs = reader.u32() + (reader.u8() + 256 * reader.u8()) * 2 ** 32;
+}
+
 function readEffect(): void {
   const headAt = reader.at;
   const head = reader.u8();
   const flags = head & ~KIND_BITS;
   effect.kind = head & KIND_BITS;
   effect.slot = reader.varint('slot', 0, SLOT_MAX);
-  effect.number = reader.varint('number', 1, Number.MAX_SAFE_INTEGER);
-  effect.counter = effect.number;
+  const numberAt = reader.at;
+  const number = effect.base + reader.varint('number', 0, Number.MAX_SAFE_INTEGER);
+  if (number < 1 || number > Number.MAX_SAFE_INTEGER) reader.fail('number is 0 or above 2^53 - 1', numberAt);
+  effect.counter = effect.number = number;
   effect.reason = 0;
   switch (effect.kind) {
     case EffectKind.raised:
@@ -463,8 +521,9 @@ function readEffect(): void {
     case EffectKind.granted:
     case EffectKind.queued:
       effect.fencingToken = effect.number;
-      readClaim(reader, flags, effect);
-      return;
+      if (effect.version === ENTRY_VERSION) return readClaim(reader, flags, effect);
+      if (effect.common.at === 0) reader.fail('a claim comes before its common fields', headAt);
+      return readClaim(reader, flags, effect, effect.common);
     case EffectKind.renewed:
       rejectFlags(flags & ~ClaimFlag.metadata, headAt);
       readMeant();
@@ -552,5 +611,8 @@ function readMeant(): void {
   effect.metadataLength = 0;
   effect.principalLength = 0;
   effect.hash = reader.u32();
-  effect.fencingToken = effect.number - reader.varint('back', 1, effect.number - 1);
+  // The bound is checked here, because V8 would allocate a number of this size to pass it.
+  const backAt = reader.at;
+  effect.fencingToken = effect.number - reader.varint('back', 1, Number.MAX_SAFE_INTEGER);
+  if (effect.fencingToken < 1) reader.fail('back is not below the number of the effect', backAt);
 }

@@ -25,12 +25,13 @@ const { options: HAS_LIMIT, lockDelay: HAS_LOCK_DELAY, bound: BOUND } = RowFlag;
 
 export function writeGranted(effects: EffectWriter, slot: number, arena: Arena, at: number): void {
   const { view } = arena;
-  const out = effects.view;
+  const { view: out, isCompact } = effects;
+  if (isCompact) effects.putCommon(arena, at);
   const keyLength = arena.keyLength(at);
-  const ownerLength = arena.ownerLength(at);
+  const ownerLength = isCompact ? 0 : arena.ownerLength(at);
   const metadataLength = arena.metadataLength(at);
   const tokenLength = arena.tokenLength(at);
-  const principalLength = arena.principalLength(at);
+  const principalLength = isCompact ? 0 : arena.principalLength(at);
   const isUuid = tokenLength === UUID_BYTES;
   const rowFlags = arena.flags(at);
   const limit = rowFlags & HAS_LIMIT ? limitAt(arena, at) : 0;
@@ -46,11 +47,10 @@ export function writeGranted(effects: EffectWriter, slot: number, arena: Arena, 
     (ownerLength > 0 ? HAS_OWNER : 0) |
     (metadataLength > 0 ? HAS_METADATA : 0) |
     (more !== 0 ? HAS_MORE : 0);
-  out.setUint8(effects.at, GRANTED_HEAD | flags);
-  let to = putVarint(out, putVarint(out, effects.at + 1, slot), arena.fencingToken(at));
+  let to = effects.putHead(GRANTED_HEAD | flags, slot, arena.fencingToken(at));
   if (more !== 0) out.setUint8(to++, more);
   out.setInt32(to, arena.hash(at), true);
-  to = putVarint(out, putVarint(out, to + 4, arena.ttlMs(at)), keyLength);
+  to = putVarint(out, isCompact ? to + 4 : putVarint(out, to + 4, arena.ttlMs(at)), keyLength);
   if (!isUuid) out.setUint8(to++, tokenLength);
   if (ownerLength > 0) to = putVarint(out, to, ownerLength);
   if (metadataLength > 0) to = putVarint(out, to, metadataLength);
@@ -63,7 +63,6 @@ export function writeGranted(effects: EffectWriter, slot: number, arena: Arena, 
   if (metadataLength > 0) to = copyWords(view, arena.metadataAt(at), metadataLength, out, to);
   if (principalLength > 0) to = copyWords(view, arena.keyAt(at) + length, principalLength, out, to);
   effects.at = to;
-  effects.count++;
 }
 
 /** Writes a renewal that leaves the metadata as it is. */
@@ -98,11 +97,9 @@ function writeReference(
   at: number,
 ): void {
   const out = effects.view;
-  out.setUint8(effects.at, head);
-  const to = putVarint(out, putVarint(out, effects.at + 1, slot), number);
+  const to = effects.putHead(head, slot, number);
   out.setInt32(to, arena.hash(at), true);
   effects.at = putVarint(out, to + 4, number - arena.fencingToken(at));
-  effects.count++;
 }
 
 /** What an audit record needs besides the row. One object is reused. */

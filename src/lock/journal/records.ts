@@ -9,7 +9,8 @@
  *            key owner principal
  *
  * In a claim, `stub` and `batch` are the claim's number minus the number of the stub
- * that it is bound to.
+ * that it is bound to. In a compact entry it lacks the TTL, owner and principal, which are
+ * its common fields (shared-values.ts).
  */
 import { LIMITS } from '../../platform/limits.ts';
 import { Mode } from '../../platform/op.ts';
@@ -103,24 +104,27 @@ export class ClaimRecord implements RowSource {
   batch = 0;
 }
 
+/** The fields that a claim in a compact entry lacks. The principal follows the owner. */
+export type CommonFields = Pick<ClaimRecord, 'ttlMs' | 'ownerAt' | 'ownerLength' | 'principalLength'>;
+
 /** Returns the flags for the head byte before this claim. */
-export function claimFlags(slot: Slot, row: number): number {
+export function claimFlags(slot: Slot, row: number, isCompact = false): number {
   const { claims } = slot;
   return (
     (claims.tokenLength(row) === UUID_BYTES ? ClaimFlag.uuid : 0) |
-    (claims.ownerLength(row) > 0 ? ClaimFlag.owner : 0) |
+    (claims.ownerLength(row) > 0 && !isCompact ? ClaimFlag.owner : 0) |
     (claims.metadataLength(row) > 0 ? ClaimFlag.metadata : 0) |
-    (claims.isPlain(row) || moreFlags(slot, row) === 0 ? 0 : ClaimFlag.more)
+    (claims.isPlain(row) || moreFlags(slot, row, isCompact) === 0 ? 0 : ClaimFlag.more)
   );
 }
 
-function moreFlags(slot: Slot, row: number): number {
+function moreFlags(slot: Slot, row: number, isCompact: boolean): number {
   const flags = slot.claims.flags(row);
   return (
     ((flags & RowFlag.mode) / MODE_UNIT) |
     (flags & RowFlag.keyed ? MoreFlag.keyed : 0) |
     (flags & RowFlag.lockDelay ? MoreFlag.lockDelay : 0) |
-    (flags & RowFlag.principal ? MoreFlag.principal : 0) |
+    (flags & RowFlag.principal && !isCompact ? MoreFlag.principal : 0) |
     (flags & RowFlag.bound ? MoreFlag.stub : 0) |
     (flags & RowFlag.pending ? MoreFlag.batch : 0) |
     (slot.claims.permits(row) > 1 ? MoreFlag.permits : 0)
@@ -128,16 +132,16 @@ function moreFlags(slot: Slot, row: number): number {
 }
 
 /** Writes a claim without its head byte. The flags for that byte come from `claimFlags`. */
-export function writeClaim(writer: ByteWriter, slot: Slot, row: number): void {
+export function writeClaim(writer: ByteWriter, slot: Slot, row: number, isCompact = false): void {
   const { claims } = slot;
   const keyLength = claims.keyLength(row);
   const tokenLength = claims.tokenLength(row);
-  const ownerLength = claims.ownerLength(row);
+  const ownerLength = isCompact ? 0 : claims.ownerLength(row);
   const metadataLength = claims.metadataLength(row);
-  const more = claims.isPlain(row) ? 0 : moreFlags(slot, row);
+  const more = claims.isPlain(row) ? 0 : moreFlags(slot, row, isCompact);
   if (more !== 0) writer.u8(more);
   writer.u32(claims.hash(row));
-  writer.varint(claims.ttlMs(row));
+  if (!isCompact) writer.varint(claims.ttlMs(row));
   writer.varint(keyLength);
   if (tokenLength !== UUID_BYTES) writer.u8(tokenLength);
   if (ownerLength > 0) writer.varint(ownerLength);
@@ -160,8 +164,8 @@ function writeMore(writer: ByteWriter, slot: Slot, row: number, more: number): v
   if (more & MoreFlag.batch) writer.varint(number - claims.fencingToken(claims.batch(row)));
 }
 
-/** Reads a claim. The caller must have set `fencingToken` already. */
-export function readClaim(reader: ByteReader, flags: number, into: ClaimRecord): void {
+/** Reads a claim. The caller must have set `fencingToken` already. Pass `common` for a compact entry. */
+export function readClaim(reader: ByteReader, flags: number, into: ClaimRecord, common?: CommonFields): void {
   const moreAt = reader.at;
   const more = flags & ClaimFlag.more ? reader.u8() : 0;
   if (flags & ClaimFlag.more && more === 0) reader.fail('the byte of further flags is 0', moreAt);
@@ -169,11 +173,13 @@ export function readClaim(reader: ByteReader, flags: number, into: ClaimRecord):
   if (into.mode > Mode.semaphore) reader.fail(`unknown mode ${into.mode}`, moreAt);
   if (more & MoreFlag.permits && into.mode !== Mode.semaphore)
     reader.fail('the claim has flags of a later version', moreAt);
+  if (common !== undefined && (flags & ClaimFlag.owner || more & MoreFlag.principal))
+    reader.fail('the claim repeats a common field', moreAt);
   into.keyed = (more & MoreFlag.keyed) !== 0;
   // As in Op.setBytes.
   if (into.bytes !== reader.bytes) into.bytes = reader.bytes;
   into.hash = reader.u32();
-  into.ttlMs = readTtl(reader);
+  into.ttlMs = common === undefined ? readTtl(reader) : common.ttlMs;
   into.keyLength = reader.varint('keyLength', 1, KEY_BYTES_MAX);
   into.tokenLength = flags & ClaimFlag.uuid ? UUID_BYTES : readTokenLength(reader);
   into.ownerLength = flags & ClaimFlag.owner ? reader.varint('ownerLength', 1, LIMITS.ownerBytesMax) : 0;
@@ -184,6 +190,11 @@ export function readClaim(reader: ByteReader, flags: number, into: ClaimRecord):
   into.ownerAt = reader.skip(into.ownerLength);
   into.metadataAt = reader.skip(into.metadataLength);
   into.principalAt = reader.skip(into.principalLength);
+  if (common === undefined) return;
+  into.ownerAt = common.ownerAt;
+  into.ownerLength = common.ownerLength;
+  into.principalAt = common.ownerAt + common.ownerLength;
+  into.principalLength = common.principalLength;
 }
 
 function readMore(reader: ByteReader, more: number, into: ClaimRecord): void {

@@ -16,6 +16,7 @@ import { ByteReader, JournalError } from './codec.ts';
 import { type Effect, EffectKind, SLOT_MAX } from './effects.ts';
 import { ClaimRecord, readClaim } from './records.ts';
 import { loadRow, replayEntry, type ReplayResult, type SlotOf } from './replay.ts';
+import { Common } from './shared-values.ts';
 
 /** Also bounds the work of `settle`, to a few milliseconds. */
 const CELLS = 8_192;
@@ -27,7 +28,9 @@ const EFFECT = 0;
 const SLOT = 1;
 const TOKEN = 2;
 const TOKEN_LENGTH = 3;
-const FIELDS = 4;
+/** The position of the claim's common fields, or 0. */
+const COMMON = 4;
+const FIELDS = 5;
 
 export class YoungClaims {
   private readonly slots: readonly (Slot | undefined)[];
@@ -47,6 +50,7 @@ export class YoungClaims {
   private count = 0;
   private readonly reader: ByteReader;
   private readonly record = new ClaimRecord();
+  private readonly common = new Common();
 
   /**
    * @param slots by number. The claims of a slot that is removed are dropped; `settle` before it is put back
@@ -109,6 +113,7 @@ export class YoungClaims {
     cells[cell + SLOT] = effect.slot;
     cells[cell + TOKEN] = effect.tokenAt;
     cells[cell + TOKEN_LENGTH] = effect.tokenLength;
+    cells[cell + COMMON] = effect.common.at;
     fencingTokens[index] = effect.number;
     this.timesMs[index] = effect.timeMs;
     this.count++;
@@ -117,13 +122,18 @@ export class YoungClaims {
 
   private addRow(cell: number): void {
     const { reader, record } = this;
+    reader.at = this.cells[cell + COMMON];
+    const common = reader.at === 0 ? undefined : this.common;
+    common?.read(reader);
     reader.at = this.cells[cell + EFFECT];
     this.free(cell);
     const flags = reader.u8() ^ EffectKind.granted;
     const slot = this.slots[reader.varint('slot', 0, SLOT_MAX)];
     if (slot === undefined) return;
-    record.fencingToken = reader.varint('number', 1, Number.MAX_SAFE_INTEGER);
-    readClaim(reader, flags, record);
+    // The stored number lacks its base.
+    reader.varint('number', 0, Number.MAX_SAFE_INTEGER);
+    record.fencingToken = this.fencingTokens[cell / FIELDS];
+    readClaim(reader, flags, record, common);
     const row = loadRow(slot, record, RowKind.claim);
     if (typeof row === 'string')
       throw new JournalError(`effect ${record.fencingToken} of slot ${slot.number} ${row}`, 0);

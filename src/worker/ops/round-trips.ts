@@ -129,7 +129,7 @@ export class RoundTrips implements PipelineOwner<SentRound> {
     this.trail = trail;
     this.stallMs = shard.limits.stallMs;
     this.spacing = new RoundSpacing(host.clock, () => this.sendIfDue());
-    this.spare = [new Round(trail), new Round(trail)];
+    this.spare = [new Round(trail, host.upgrade), new Round(trail, host.upgrade)];
     this.open = attached.notifications.round;
   }
 
@@ -321,7 +321,7 @@ export class RoundTrips implements PipelineOwner<SentRound> {
     const sentAt = this.host.clock.now();
     this.spacing.sentAt = sentAt;
     this.attached.writeWatchStates(round, sentAt);
-    this.open = this.spare.pop() ?? new Round(this.trail);
+    this.open = this.spare.pop() ?? new Round(this.trail, this.host.upgrade);
     this.open.limitEntry(this.entryBytesMax);
     this.attached.notifications.round = this.open;
     const hasChanges = this.hasChanges(checkpoints);

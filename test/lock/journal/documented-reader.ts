@@ -84,6 +84,7 @@ interface Checkpoint {
 }
 
 const VERSION = 1;
+const COMPACT = 2;
 const KINDS = [
   '',
   'granted',
@@ -116,6 +117,8 @@ const RECORDS = [
   'expired',
 ] as const;
 const TIME = 0xf0;
+const BASE = 0xe0;
+const COMMON = [0x10, 0x30, 0x50, 0x70];
 const TIMES_RECORD = 15;
 const JOBS_EFFECT = 15;
 const JOB_RECORDS = { clock: 12, job: 13, firing: 14 };
@@ -125,9 +128,9 @@ const FLAG = [0x10, 0x20, 0x40, 0x80] as const;
 export function readJournalEntry(entry: Uint8Array): JournalEffect[] {
   const reader = new Reader(Buffer.from(entry));
   const version = reader.u8();
-  if (version !== VERSION) throw new Error(`entry of version ${version}`);
+  if (version !== VERSION && version !== COMPACT) throw new Error(`entry of version ${version}`);
   const effects: JournalEffect[] = [];
-  while (!reader.isOver) if (!reader.skipsTime()) effects.push(reader.effect());
+  while (!reader.isOver) if (!reader.readsShared(version === COMPACT)) effects.push(reader.effect());
   return effects;
 }
 
@@ -153,6 +156,8 @@ export function readCheckpoint(chunks: readonly Buffer[]): Checkpoint {
 class Reader {
   private readonly bytes: Buffer;
   private at = 0;
+  private base = 0;
+  private common: Pick<JournalRow, 'ttlMs' | 'owner' | 'principal'> | undefined;
 
   constructor(bytes: Buffer) {
     this.bytes = bytes;
@@ -166,9 +171,18 @@ class Reader {
     return this.bytes.readUInt8(this.at++);
   }
 
-  skipsTime(): boolean {
-    if (this.bytes[this.at] !== TIME) return false;
-    this.take(7);
+  readsShared(isCompact: boolean): boolean {
+    const head = this.bytes[this.at];
+    if (head !== TIME && !(isCompact && [BASE, ...COMMON].includes(head))) return false;
+    this.at++;
+    if (head === TIME) this.take(6);
+    else if (head === BASE) this.base = this.varint();
+    else {
+      const ttlMs = this.varint();
+      const lengths = [FLAG[1], FLAG[2]].map((flag) => (head & flag ? this.varint() : 0));
+      const [owner, principal] = lengths.map((length) => this.take(length).toString());
+      this.common = { ttlMs, owner, principal };
+    }
     return true;
   }
 
@@ -176,7 +190,7 @@ class Reader {
     const head = this.u8();
     const kind = KINDS[head & 0x0f];
     const slot = this.varint();
-    const number = this.varint();
+    const number = this.base + this.varint();
     if ((head & 0x0f) === JOBS_EFFECT) return { slot, number, hash: 0, of: number, ...this.jobsChange(head) };
     switch (kind) {
       case 'granted':
@@ -264,7 +278,7 @@ class Reader {
   private row(head: number, number: number): JournalRow {
     const more = head & FLAG[3] ? this.u8() : 0;
     const hash = this.hash();
-    const ttlMs = this.varint();
+    const ttlMs = this.common?.ttlMs ?? this.varint();
     const keyLength = this.varint();
     const tokenLength = head & FLAG[0] ? 16 : this.u8();
     const ownerLength = head & FLAG[1] ? this.varint() : 0;
@@ -297,6 +311,7 @@ class Reader {
       keyed,
       stub,
       batch,
+      ...this.common,
     };
   }
 

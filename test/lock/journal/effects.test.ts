@@ -104,7 +104,8 @@ describe('a malformed entry', () => {
   const ended = [ENTRY_VERSION, 0x13, 18, 5, 0x78, 0x56, 0x34, 0x12, 1];
   const cases: [string, number[], number][] = [
     ['nothing at all', [], 0],
-    ['another version', [2], 0],
+    ['another version', [3], 0],
+    ['a base, which only a compact entry has', [ENTRY_VERSION, 0xe0, 18, 5], 1],
     ['zeros', [ENTRY_VERSION, 0, 0, 0], 3],
     ['kind 0', [ENTRY_VERSION, 0x10, 18, 5], 1],
     ['an unknown kind', [ENTRY_VERSION, 0x00, 18, 5], 1],

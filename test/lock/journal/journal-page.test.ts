@@ -3,6 +3,8 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { CHUNK_BYTES_MIN, encodeCheckpoint } from '../../../src/lock/journal/checkpoint.ts';
 import { describeCheckpoint, describeEntry } from '../../../src/lock/journal/dump.ts';
+import { EffectWriter } from '../../../src/lock/journal/effects.ts';
+import { EndReason } from '../../../src/lock/table/row-kinds.ts';
 import { decodePosition, encodePosition } from '../../../src/storage/slots/positions.ts';
 import {
   decodeHalted,
@@ -23,6 +25,7 @@ import {
   readCheckpoint,
   readJournalEntry,
 } from './documented-reader.ts';
+import { claimed } from './effect-rig.ts';
 import { history, richHistory, runStep } from '../reference/histories.ts';
 import { SLOT, SlotRig } from '../slot-rig.ts';
 import { rowsOf } from '../slot-state.ts';
@@ -39,8 +42,10 @@ const vectors = readFileSync(new URL('vectors.txt', import.meta.url), 'utf8');
  * Reads the bytes of the examples: groups of hex digits at the start of a line, up
  * to two spaces and a word.
  */
-function examples(): Buffer[] {
-  const blocks = (page + vectors).split('```').filter((block, i) => i % 2 === 1 && block.startsWith('\n01'));
+function examples(version = '01'): Buffer[] {
+  const blocks = (page + vectors)
+    .split('```')
+    .filter((block, i) => i % 2 === 1 && block.startsWith(`\n${version}`));
   return blocks.map((block) => {
     const lines = block
       .trim()
@@ -216,11 +221,28 @@ describe('docs/internals/journal.md', () => {
     ]);
   });
 
+  it('has an example of a compact entry that matches what Holdfast writes', () => {
+    const writer = new EffectWriter(10_000, 0, undefined, { isFinal: true });
+    const labels = { ttlMs: 30_000, owner: 'me' };
+    const a = claimed({ name: 'a', token: 'uuid:ABCDEFGHIJKLMNOP', ...labels }, 18e14, 18, 0x1234_5678);
+    const b = claimed({ name: 'b', token: 'uuid:QRSTUVWXYZabcdef', ...labels }, 18e14 + 5, 19, 0x1334_5678);
+    for (const { slot, row } of [a, b]) writer.granted(slot, row);
+    a.slot.counter++;
+    writer.ended(a.slot, a.row, EndReason.released);
+    const [example] = examples('02');
+    expect(Buffer.from(writer.bytes.subarray(0, writer.at)).toString('hex')).toBe(example.toString('hex'));
+    expect(readJournalEntry(example)).toMatchObject([
+      { kind: 'granted', number: 18e14, name: 'a', ...labels },
+      { kind: 'granted', number: 18e14 + 5, name: 'b', ...labels },
+      { kind: 'ended', number: 18e14 + 1, of: 18e14 },
+    ]);
+  });
+
   it('is enough to read every entry and checkpoint', () => {
     const histories = fc.oneof(history, richHistory(false), richHistory(false));
     fc.assert(
-      fc.property(histories, fc.boolean(), (steps, handedOver) => {
-        const rig = new SlotRig();
+      fc.property(histories, fc.boolean(), fc.boolean(), (steps, handedOver, isFinal) => {
+        const rig = new SlotRig(undefined, undefined, undefined, { isFinal });
         for (const step of steps) runStep(rig, step);
         rig.seal();
         for (const entry of rig.entries) {
