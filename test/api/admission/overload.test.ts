@@ -302,7 +302,7 @@ describe('over HTTP', () => {
     const { core } = rig.front;
     rig.worker.speak();
     await until(() => rig.front.connections.open === 0);
-    const fullShare = vi.spyOn(core.backlogs, 'shareFilledTo').mockReturnValue(1);
+    const fullShare = vi.spyOn(core.overload.settings.backlogs, 'shareFilledTo').mockReturnValue(1);
     const released = batch(rig, RELEASE);
     await until(() => queued(rig) === 1);
     const leftBehind = core.drain(600_000).then(() => queued(rig));
