@@ -3,6 +3,12 @@ import type { ErrorCode } from '../../platform/errors.ts';
 import type { ResponseBytes } from '../../protocol/binary/response.ts';
 
 /**
+ * Admission counts a request as one op. A keep-alive or a session's end finds out later that it needs `count` more, and
+ * they wait for their turn like other upkeep. `run` is called now or later, with false if they were shed.
+ */
+export type AdmitSteps = (count: number, receivedAt: number, run: (isAdmitted: boolean) => void) => void;
+
+/**
  * Receives the responses to a request: any number of `interim` calls, then exactly one `final` or `rejected`.
  * None happens during the call that submitted the request. The ids in the responses have no meaning. The
  * responder may modify the bytes of a response, which are only valid during the call.
@@ -13,6 +19,8 @@ export interface Responder {
   final(source: ResponseBytes, at: number, end: number): void;
   /** The final response when it comes from the front and not from a worker. */
   rejected(code: ErrorCode): void;
+  /** Absent if the connection has only one open request, which never waits. */
+  readonly admitSteps?: AdmitSteps;
 }
 
 /** A request that was accepted. */

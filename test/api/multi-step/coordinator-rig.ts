@@ -11,7 +11,7 @@ import { OpResponse, type ResponseBytes, readResponse } from '../../../src/proto
 import { SlotSet } from '../../../src/platform/slot-set.ts';
 import { GatedWorker } from '../rig/gated-worker.ts';
 import type { SteppedClock } from '../rig/stepped-clock.ts';
-import type { OpenRequest, Responder } from '../../../src/api/connections/open-request.ts';
+import type { AdmitSteps, OpenRequest, Responder } from '../../../src/api/connections/open-request.ts';
 
 export const SLOTS = 16;
 const SWEEP_EVERY_MS = 500;
@@ -30,6 +30,7 @@ export interface Result {
 
 /** Collects the responses to a request, and expects exactly one final response. */
 export class SentRequest implements Responder {
+  admitSteps?: AdmitSteps;
   readonly results: Result[] = [];
   handle: OpenRequest | undefined;
   private readonly onResult: (result: Result) => void;

@@ -9,6 +9,7 @@ import {
   homeKey,
   lockKey,
   CoordinatorProcess,
+  SentRequest,
   sessionOp,
   stubKey,
 } from './coordinator-rig.ts';
@@ -193,7 +194,53 @@ describe('a keep-alive', () => {
   });
 });
 
+describe('the ops for the stubs wait for admission', () => {
+  /** Sends the request for a session with locks in two slots, and returns when its steps wait. */
+  async function sendUntilHeld(kind: number) {
+    await open();
+    const name = nameAway();
+    for (const one of [name, nameAway([name])]) await hold(one);
+    const held: { count: number; run: (isAdmitted: boolean) => void }[] = [];
+    const sent = new SentRequest();
+    sent.admitSteps = (count, _receivedAt, run) => held.push({ count, run });
+    a.sessions.submit(Object.assign(sessionOp(kind, S), { receivedAt: clock.now() }), sent);
+    await clock.run(20);
+    expect([sent.results, held.map(({ count }) => count), gate.claims.length]).toEqual([[], [2], 2]);
+    return { sent, run: held[0].run };
+  }
+
+  test.each([
+    { isAdmitted: true, status: 200 },
+    { isAdmitted: false, status: 503 },
+  ])('a keep-alive gets $status if isAdmitted is $isAdmitted', async ({ isAdmitted, status }) => {
+    const { sent, run } = await sendUntilHeld(Kind.sessionRenew);
+    run(isAdmitted);
+    await clock.run(20);
+    expect(sent.results).toMatchObject([{ status }]);
+  });
+
+  test('an end frees its locks even if they are shed', async () => {
+    const { sent, run } = await sendUntilHeld(Kind.sessionEnd);
+    run(false);
+    await clock.run(20);
+    expect([sent.results[0].status, gate.claims.length]).toEqual([204, 0]);
+  });
+});
+
 describe('the end of a session', () => {
+  test('reaches each stub once, however often it is sent', async () => {
+    await open();
+    await hold(nameAway());
+    let stubEnds = 0;
+    gate.fate = ({ kind }) => {
+      if (kind === Kind.stubEnd) stubEnds++;
+      return { delayMs: 1 };
+    };
+    const ends = [a.session(Kind.sessionEnd, S), a.session(Kind.sessionEnd, S)];
+    await clock.run(200);
+    expect([ends.map(({ results }) => results[0].status), stubEnds]).toEqual([[204, 410], 1]);
+  });
+
   test('succeeds and reaches all slots even if its response is lost', async () => {
     await open();
     await hold(nameAway());

@@ -26,9 +26,10 @@ export function endSession(request: SessionRequest): void {
       const isGone = ended.response.code === CODES.session_ended.wire;
       if (ended.response.code !== 0 && !isGone) return request.pass(ended);
       // If no attempt had an unknown outcome, something else ended the session.
-      const isOurs = !isGone || ended.retried;
+      if (isGone && !ended.retried) return request.reject('session_ended');
       const slots = isGone ? before : readSlots(ended.response);
-      endStubs(request, slots, () => (isOurs ? request.ended() : request.reject('session_ended')));
+      // Even if they are shed: nobody could retry them, and a session ends only once.
+      request.admitStubs(slots, () => endStubs(request, slots, () => request.ended()));
     });
   });
 }

@@ -7,7 +7,7 @@
  *        └────────────────┴──────────────────┴─────────────────┴─────────► lost, or unreachable
  *
  *   readingHome     gets the list of slots. This extends a narrow session, but not a wide one
- *   renewingListed  one op for each slot that the home lists one by one
+ *   renewingListed  one op for each slot that the home lists one by one, once admission has room for them
  *   renewingTerms   one op for each term, even if a listed slot was unreachable
  *   extendingHome   only if all stubs were renewed, because a wide session must not outlive them
  *
@@ -20,6 +20,7 @@ import { type Reply, RetryOn } from '../internal-calls.ts';
 import type { SessionContext } from './context.ts';
 import { callHome, extendHome, learnSlots, type SlotList } from './home.ts';
 import { combine, type Renewal, UNREACHABLE } from './renewal.ts';
+import type { SessionRequest } from './request.ts';
 import { renewListed, renewTerms } from './stubs.ts';
 
 /** `until` is the earliest expiry of whatever was reached, on this process's clock. */
@@ -48,7 +49,7 @@ type State =
   | { readonly state: 'renewingListed' | 'renewingTerms' | 'extendingHome'; readonly progress: Progress }
   | KeepAliveResult;
 
-export function keepAlive(session: SessionContext, done: (result: KeepAliveResult) => void): void {
+export function keepAlive(session: SessionRequest, done: (result: KeepAliveResult) => void): void {
   const { receivedAt } = session;
   const enter = (next: State): void => {
     switch (next.state) {
@@ -57,9 +58,14 @@ export function keepAlive(session: SessionContext, done: (result: KeepAliveResul
           enter(afterHome(session, reply)),
         );
       case 'renewingListed':
-        return renewListed(session, next.progress.slots, (listed, slots) =>
-          enter(afterListed(next.progress, listed, slots)),
-        );
+        return session.admitStubs(next.progress.slots, (isAdmitted) => {
+          const { progress } = next;
+          if (!isAdmitted)
+            return enter(resultOf({ ...progress, stubs: combine(progress.stubs, UNREACHABLE) }));
+          renewListed(session, progress.slots, (listed, slots) =>
+            enter(afterListed(progress, listed, slots)),
+          );
+        });
       case 'renewingTerms':
         return renewTerms(session, next.progress.slots, (terms) => enter(afterTerms(next.progress, terms)));
       case 'extendingHome':

@@ -6,21 +6,24 @@ import { writeRejection } from '../../../protocol/binary/rejection.ts';
 import { OpResponse, ResponseBytes, Section, writeResponse } from '../../../protocol/binary/response.ts';
 import { addForced } from '../../../protocol/binary/trailers.ts';
 import { copyOf } from '../../../protocol/bytes.ts';
-import type { OpenRequest, Responder } from '../../connections/open-request.ts';
+import type { AdmitSteps, OpenRequest, Responder } from '../../connections/open-request.ts';
 import { writeTimes } from '../claim-times.ts';
 import type { InternalCalls, Reply } from '../internal-calls.ts';
 import type { SessionContext } from './context.ts';
+import type { SlotList } from './home.ts';
 import type { KnownSessions } from './known-sessions.ts';
 import { SessionName } from './session-name.ts';
 
 const response = new OpResponse();
 const out = new ResponseBytes(new ArrayBuffer(256));
+const admitAtOnce: AdmitSteps = (_count, _receivedAt, run) => run(true);
 
 export class SessionRequest implements OpenRequest, SessionContext {
   readonly calls: InternalCalls;
   readonly known: KnownSessions;
   readonly name: SessionName;
   readonly receivedAt: number;
+  private readonly admitSteps: AdmitSteps;
   /** The session's id if the binary parser generated it, since the client learns it from the response. */
   private readonly madeId: Uint8Array | undefined;
   private responder: Responder | undefined;
@@ -33,6 +36,7 @@ export class SessionRequest implements OpenRequest, SessionContext {
     this.receivedAt = op.receivedAt;
     this.madeId = flags & OpFlag.madeToken ? copyOf(bytes, tokenAt, tokenAt + tokenLength) : undefined;
     this.responder = responder;
+    this.admitSteps = responder.admitSteps ?? admitAtOnce;
   }
 
   /** These requests do not wait, so there is nothing to cancel. */
@@ -40,6 +44,13 @@ export class SessionRequest implements OpenRequest, SessionContext {
 
   leave(): void {
     this.responder = undefined;
+  }
+
+  /** Calls `run` when the ops for the session's stubs have had their turn. A wide session's terms count as one. */
+  admitStubs({ listed, wide }: SlotList, run: (isAdmitted: boolean) => void): void {
+    const count = listed.length + (wide === undefined ? 0 : 1);
+    if (count === 0) run(true);
+    else this.admitSteps(count, this.receivedAt, run);
   }
 
   /** Passes on a rejection of the home. */

@@ -9,11 +9,12 @@ import { RESPONSE_CODE_AT, RESPONSE_ID_AT, type ResponseBytes } from '../../../p
 import { copyOf } from '../../../protocol/bytes.ts';
 import type { Identity } from '../../identity/identity.ts';
 import type { QueuedWait, QueuedWaits } from './silent-waiters.ts';
-import type { OpenRequest, Responder } from '../../connections/open-request.ts';
+import type { AdmitSteps, OpenRequest, Responder } from '../../connections/open-request.ts';
 
 /** The socket that received the request. */
 export interface BinaryRequestHost {
   readonly queued: QueuedWaits;
+  readonly admitSteps: AdmitSteps;
   pass(source: ResponseBytes, at: number, end: number): void;
   /** Called just before the final response, after which the id is free for reuse. */
   finished(id: number): void;
@@ -39,6 +40,10 @@ export class BinaryRequest implements Responder, QueuedWait {
     this.kind = op.kind;
     this.name = copyOf(bytes, op.keyAt + op.namespaceLength, op.keyAt + op.keyLength);
     this.madeToken = op.flags & OpFlag.madeToken ? copyOf(bytes, tokenAt, tokenAt + tokenLength) : NO_TOKEN;
+  }
+
+  get admitSteps(): AdmitSteps {
+    return this.host.admitSteps;
   }
 
   /** A wait that is granted before the cancellation arrives still gets its claim. */

@@ -39,7 +39,7 @@ import { QueuedWaits } from './silent-waiters.ts';
 import type { SocketWriter } from './socket-writer.ts';
 import { UntrackedWaits } from './untracked-waits.ts';
 import { viewOf } from '../../../platform/byte-ranges.ts';
-import type { OpenRequest, Responder } from '../../connections/open-request.ts';
+import type { AdmitSteps, OpenRequest, Responder } from '../../connections/open-request.ts';
 import type { SocketContext } from './socket-context.ts';
 import { Arrival, Part } from '../../admission/gate.ts';
 
@@ -274,6 +274,10 @@ export class BinarySocket implements Connection, BinaryRequestHost {
   }
 
   // ---- requests of more than one op
+
+  get admitSteps(): AdmitSteps {
+    return this.held.admitSteps;
+  }
 
   waitsDecided(source: ResponseBytes, at: number, end: number): void {
     this.untracked.decided(source, at, end);

@@ -6,6 +6,7 @@ import type { Clock } from '../../../platform/clock.ts';
 import { type Arrival, type Gate, Part } from '../../admission/gate.ts';
 import { MAYBE_STALE, type Restriction } from '../../admission/restrictions.ts';
 import { Freshness, type StaleRequests } from '../../admission/stale-requests.ts';
+import type { AdmitSteps } from '../../connections/open-request.ts';
 import { Chunk } from './frames/frame-copies.ts';
 import type { HeldFrame } from './frames/frame-index.ts';
 import { amongWork, FrameSorter, PINGS, requests } from './frames/frame-sorter.ts';
@@ -21,6 +22,14 @@ export interface FrameContext {
 
 export class HeldFrames {
   readonly freshness: Freshness;
+  readonly admitSteps: AdmitSteps = (count, receivedAt, run) => {
+    const { overload } = this;
+    const { upkeep } = this.arrival.flow;
+    overload.count(upkeep, count, this.context.clock.now());
+    if (overload.decide(upkeep, count) !== undefined) return run(true);
+    const take = (verdict: Verdict): void => run(verdict === ADMIT);
+    overload.hold(upkeep, { count, size: 0, receivedAt, next: undefined, take });
+  };
   private readonly context: FrameContext;
   private readonly arrival: Arrival;
   private readonly overload: Overload;

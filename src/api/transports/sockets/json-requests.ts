@@ -13,13 +13,14 @@ import type { JsonRequest } from '../../../protocol/json/request.ts';
 import { FAILURE_STATUS_MIN } from '../failures.ts';
 import type { Identity } from '../../identity/identity.ts';
 import type { QueuedWait, QueuedWaits } from './silent-waiters.ts';
-import type { OpenRequest, Responder } from '../../connections/open-request.ts';
+import type { AdmitSteps, OpenRequest, Responder } from '../../connections/open-request.ts';
 
 export type ClientId = number | string;
 
 /** The socket that received the requests. */
 export interface RequestHost {
   readonly queued: QueuedWaits;
+  readonly admitSteps: AdmitSteps;
   /** Called when the request completes, after which its id is free for reuse. */
   finished(request: CoordinatedRequest): void;
   /** The watch has ended. */
@@ -66,6 +67,10 @@ export class CoordinatedRequest implements Responder, QueuedWait {
     this.clientId = clientId;
     this.request = request;
     this.inArray = inArray;
+  }
+
+  get admitSteps(): AdmitSteps {
+    return this.host.admitSteps;
   }
 
   /** A wait that is granted before the cancellation arrives still gets its claim. */

@@ -48,7 +48,7 @@ import { RequestTable } from './request-table.ts';
 import { QueuedWaits } from './silent-waiters.ts';
 import type { SocketWriter } from './socket-writer.ts';
 import { UntrackedWaits } from './untracked-waits.ts';
-import type { OpenRequest, Responder } from '../../connections/open-request.ts';
+import type { AdmitSteps, OpenRequest, Responder } from '../../connections/open-request.ts';
 import type { SocketContext } from './socket-context.ts';
 import { Arrival, Part } from '../../admission/gate.ts';
 
@@ -398,6 +398,10 @@ export class JsonSocket implements Connection, RequestHost {
   }
 
   // ---- requests of more than one op
+
+  get admitSteps(): AdmitSteps {
+    return this.held.admitSteps;
+  }
 
   waitsDecided(source: ResponseBytes, at: number, end: number): void {
     this.untracked.decided(source, at, end);

@@ -1,4 +1,5 @@
 /** A flood of one kind, in virtual or real time. */
+import { LIMITS } from '../../../../src/platform/limits.ts';
 import type { FloodKind } from './kinds.ts';
 import { type Call, type OnResponse, type Request, tokenOf, type Wire } from './wire.ts';
 
@@ -7,6 +8,8 @@ const BACKOFF_MS = 250;
 const LOCKS_MAX = 10_000;
 /** With this many, it renews no lock twice within a second. */
 const MANY_LOCKS = 100_000;
+/** A flood of keep-alives has this many sessions. */
+const SESSIONS = 100;
 /** In a flood of mostly unknown locks, one in this many requests finds its claim. */
 const HIT_EVERY = 7;
 
@@ -100,11 +103,22 @@ export class Flood {
         return { op, name, reason: 'flood' };
       case 'session.open':
         return { op, sessionId: lockToken, ttlMs };
+      case 'session.keepalive':
+        return this.onSession(i, name, lockToken);
       default: {
         const plain = op.replace('unknown ', '');
         return op.includes('session') ? { op: plain, sessionId: lockToken } : { op: plain, name, lockToken };
       }
     }
+  }
+
+  /** Opens the sessions, gives each as many locks as make its keep-alive the most expensive, and keeps them alive. */
+  private onSession(i: number, name: string, lockToken: string): Request {
+    const sessionId = tokenOf(`${this.prefix}-${i % SESSIONS}`);
+    const round = Math.floor(i / SESSIONS);
+    if (round === 0) return { op: 'session.open', sessionId, ttlMs: 60_000 };
+    if (round <= LIMITS.narrowSessionSlotsMax) return { op: 'acquire', name, lockToken, sessionId };
+    return { op: 'session.keepalive', sessionId };
   }
 
   /** The number of the lock that request `i` names. */

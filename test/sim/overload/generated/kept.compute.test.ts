@@ -87,6 +87,13 @@ test.each<[string, Partial<Scenario>]>([
     },
   ],
   [
+    'a flood of keep-alives takes 17 ops for each',
+    {
+      applications: SMALL,
+      flood: { ...FLOOD, op: 'session.keepalive', connections: 4, frameOps: 256, isOpenLoop: true },
+    },
+  ],
+  [
     'renewals in a loop meet a pause of etcd, beside many sessions',
     {
       ...{ seed: 319917937, owners: 2, hasGateways: true, access: 'rates', opsPerMs: 30, othersSpeedup: 1 },

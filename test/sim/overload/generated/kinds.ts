@@ -30,6 +30,7 @@ const FLOOD_OPS = [
   'force',
   'session.open',
   'session.get',
+  'session.keepalive',
   'renew',
   'renew many',
   'mostly unknown renew',
