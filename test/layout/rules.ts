@@ -40,6 +40,7 @@ const PURE_PLATFORM = [
   'platform/errors',
   'platform/limits',
   'platform/op',
+  'platform/running-time',
   'platform/slot-set',
   'platform/tables/table-hash',
 ];
@@ -56,6 +57,7 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   'platform/errors': [],
   'platform/limits': [],
   'platform/op': [],
+  'platform/running-time': [],
 
   // Pure: the caller passes the time, and there is no I/O.
   lock: PURE_PLATFORM,
