@@ -1,9 +1,12 @@
-/** The clients still export what the last release did. That release had no Java client. */
-import { join } from 'node:path';
+/** The clients still export what the last release did. */
+import { mkdtemp, readdir } from 'node:fs/promises';
+import { delimiter, join } from 'node:path';
 import { beforeAll, expect, test } from 'vitest';
 import { ROOT } from '../../harness/servers/holdfast.ts';
+import { buildJavaProgram, JAVA_DRIVER } from '../../harness/servers/programs/java.ts';
 import { LATEST_RELEASE, provideRelease } from '../../harness/servers/release.ts';
-import { goMissing, PYTHON, pythonMissing, run } from './toolchains.ts';
+import { useFolder } from '../folder.ts';
+import { goMissing, javaMissing, PYTHON, pythonMissing, run } from './toolchains.ts';
 
 const LIST_JAVASCRIPT = `
   for (const entry of ['client', 'client/http', 'fence', 'redlock', 'testing']) {
@@ -18,6 +21,7 @@ const LIST_JAVASCRIPT = `
 /** No program can name the unexported type that an option changes. */
 const PRIVATE_ARGUMENT = /(?<=^type \w+Option )func\(\*[a-z]\w*\)/;
 
+const folder = useFolder();
 let release: string;
 beforeAll(async () => void (release = (await provideRelease(LATEST_RELEASE)).path));
 
@@ -40,15 +44,40 @@ test.skipIf(pythonMissing)('Python', async () => {
   );
 });
 
+/** No program can write an unkeyed literal of a struct with unexported fields, so it may gain fields. */
+function splitIfKeyed(declaration: string): string[] {
+  if (!declaration.includes('// Has unexported fields')) return [declaration];
+  const [head, ...fields] = declaration.split('\n');
+  return fields.map((field) => `${head} ${field}`);
+}
+
 test.skipIf(goMissing)('Go, where a new field breaks unkeyed literals', async () => {
   const declarations = await expectKept(async (root) => {
     const page = await run(join(root, 'clients/go'), ['go', 'doc', '-all']);
     return page
       .replaceAll(/\/\/(?! Has unexported).*/g, '')
       .match(/^type \w+ struct \{[^]*?^\}|^(func|type|const|var) .*|^\tErr\w+/gm)!
+      .flatMap(splitIfKeyed)
       .map((one) => one.replaceAll(/\s+/g, ' ').replace(/^(const Version = )"[\d.]+"$/, '$1"…"'))
       .map((one) => one.replace(PRIVATE_ARGUMENT, 'func(*…)'));
   });
   // A struct that embeds a handle would inherit the method, and lose its other fields.
   expect(declarations.join('\n')).not.toMatch(/Handle\) (Unm|M)arshal/);
+});
+
+async function filesIn(path: string, suffix: string): Promise<string[]> {
+  const names = await readdir(path, { recursive: true });
+  return names.filter((name) => name.endsWith(suffix)).map((name) => join(path, name));
+}
+
+test.skipIf(javaMissing)('Java', async () => {
+  const jars = (await buildJavaProgram(JAVA_DRIVER)).split(delimiter).filter((path) => path.endsWith('.jar'));
+  await expectKept(async (root) => {
+    const classes = await mkdtemp(join(folder, 'classes-'));
+    const sources = await filesIn(join(root, 'clients/java/holdfast-client/src/main/java'), '.java');
+    await run(root, ['javac', '-encoding', 'UTF-8', '-cp', jars.join(delimiter), '-d', classes, ...sources]);
+    const page = await run(root, ['javap', '-public', ...(await filesIn(classes, '.class'))]);
+    const types = page.matchAll(/^public [a-z ]+ (dev\.holdfast\.[A-Z][\w$]*).*\{\n([^}]*)/gm);
+    return [...types].flatMap(([, type, members]) => members.split('\n').map((member) => type + member));
+  });
 });
