@@ -63,6 +63,18 @@ export const waiter = all
     standby: z.boolean().optional().describe('The wait lasts for ever by design'),
     ...identity.shape,
   });
+/** A lock in /v1/waits. */
+export const waitedLock = z.object({
+  name: CLAIM_FIELDS.name,
+  limit: CLAIM_FIELDS.limit,
+  holders: z
+    .array(holder.extend({ ...held.shape, ...identity.shape }))
+    .describe(`The oldest holders, at most ${LIMITS.waitersShownMax}`),
+  holderCount: z.int().min(0),
+  waiters: z.array(waiter).describe(`In the order of the queue, at most ${LIMITS.waitersShownMax}`),
+  queueLength: z.int().min(0).describe('All waiters, including standbys'),
+  delayEndsInMs: durationMs.optional().describe('The remaining lock delay'),
+});
 /** A claim that a verify has found to be current. */
 export const verified = all.pick({ fencingToken: true, expiresInMs: true });
 export const session = all
@@ -73,6 +85,7 @@ export type Holder = Readonly<z.infer<typeof holder>>;
 export type StateHolder = Readonly<z.infer<typeof stateHolder>>;
 export type Held = Readonly<z.infer<typeof held>>;
 export type Waiter = Readonly<z.infer<typeof waiter>>;
+export type WaitedLock = Readonly<z.infer<typeof waitedLock>>;
 export type Session = Readonly<z.infer<typeof session>>;
 
 /** Returns members of a JSON object. */

@@ -18,7 +18,7 @@ export type Top = Body<typeof schemas.topLocks>;
 export type BusyLock = Top['locks'][number];
 export type TopHistory = Body<typeof schemas.topHistory>;
 export type Waits = Body<typeof waits.waits>;
-export type WaitedLock = Body<typeof waits.waitedLock>;
+export type WaitedLock = Waits['locks'][number];
 export type Cycle = Body<typeof waits.cycle>;
 
 export type JobFirings = Body<typeof jobs.job>;

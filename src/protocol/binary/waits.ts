@@ -2,8 +2,7 @@
  * What a worker tells a front about holders and waiters, as JSON: its response to the query for waits (queries.ts),
  * and the end of a lock's state. The front looks up the sessions, and removes what its caller may not see.
  */
-import type { Held, Waiter } from '../claim-fields.ts';
-import type { WaitedLock } from '../responses.ts';
+import type { Held, WaitedLock, Waiter } from '../claim-fields.ts';
 
 /** Both have one character per byte, and are absent if they are empty. */
 export interface Identified {

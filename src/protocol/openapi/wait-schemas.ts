@@ -1,22 +1,8 @@
 /** The schemas of /v1/waits. */
 import * as z from 'zod';
-import { LIMITS } from '../../platform/limits.ts';
-import { CLAIM_FIELDS, durationMs, held, holder, identity, waiter } from '../claim-fields.ts';
+import { CLAIM_FIELDS, waitedLock } from '../claim-fields.ts';
 
-const { name, owner, limit } = CLAIM_FIELDS;
-const count = z.int().min(0);
-
-export const waitedLock = z.object({
-  name,
-  limit,
-  holders: z
-    .array(holder.extend({ ...held.shape, ...identity.shape }))
-    .describe(`The oldest holders, at most ${LIMITS.waitersShownMax}`),
-  holderCount: count,
-  waiters: z.array(waiter).describe(`In the order of the queue, at most ${LIMITS.waitersShownMax}`),
-  queueLength: count.describe('All waiters, including standbys'),
-  delayEndsInMs: durationMs.optional().describe('The remaining lock delay'),
-});
+const { name, owner } = CLAIM_FIELDS;
 
 export const cycle = z
   .object({ owners: z.array(owner), locks: z.array(name) })
