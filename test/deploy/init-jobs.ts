@@ -6,6 +6,15 @@ import { startTestEtcd } from '../../harness/servers/etcd.ts';
 import { holdfast, type Ran } from '../cli/command.ts';
 import type { ApiServer } from './api-server.ts';
 
+const failure = (text: string): object => ({ stdout: '', stderr: expect.stringContaining(text) });
+
+async function useEmptyEtcd(folder: string): Promise<void> {
+  const etcd = await startTestEtcd();
+  onTestFinished(() => etcd.stop());
+  const shards = [{ name: 's0', engine: 'etcd', endpoints: etcd.endpoints }];
+  writeFileSync(join(folder, 'shards.yaml'), JSON.stringify({ shards }));
+}
+
 export async function rehearseInitJobs(
   shell: (commands: string) => Promise<string>,
   server: ApiServer,
@@ -17,13 +26,6 @@ export async function rehearseInitJobs(
   const chart = `holdfast deploy/helm ${values}`;
   const recorded = (): Promise<string> =>
     k('get configmap holdfast-cluster --ignore-not-found --output jsonpath={.data.clusterId}');
-
-  async function useEmptyEtcd(): Promise<void> {
-    const etcd = await startTestEtcd();
-    onTestFinished(() => etcd.stop());
-    const shards = [{ name: 's0', engine: 'etcd', endpoints: etcd.endpoints }];
-    writeFileSync(join(folder, 'shards.yaml'), JSON.stringify({ shards }));
-  }
 
   /** One turn of the Job's loop. */
   async function runJob(tag: string): Promise<Ran> {
@@ -41,10 +43,9 @@ export async function rehearseInitJobs(
     });
   }
 
-  const failure = (text: string): object => ({ stdout: '', stderr: expect.stringContaining(text) });
   cpSync(server.certificate, join(folder, 'ca.crt'));
   writeFileSync(join(folder, 'namespace'), 'init');
-  await useEmptyEtcd();
+  await useEmptyEtcd(folder);
 
   // The first install has a wrong image, so its Job never runs. The upgrade's does.
   await helm(`install ${chart} --create-namespace --set image.tag=wrong`);
@@ -59,7 +60,7 @@ export async function rehearseInitJobs(
   expect(await recorded()).toBe(id);
 
   // etcd loses its disk. Neither a rollback to revision 1 nor a sync creates a cluster.
-  await useEmptyEtcd();
+  await useEmptyEtcd(folder);
   await helm('rollback holdfast 1');
   expect(await runJob('wrong')).toMatchObject(failure('the ConfigMap holdfast-cluster shows'));
   await helm('uninstall holdfast');

@@ -246,7 +246,9 @@ describe('the tree', () => {
   });
 
   it('has no benchmark file that is unreachable from npm scripts, documented commands and tests', () => {
-    const texts = FILES.filter((path) => /^(package\.json|README\.md|docs\/.*\.md)$/.test(path)).map(textOf);
+    const texts = FILES.filter((path) =>
+      /^(package\.json|(loadtest\/)?README\.md|docs\/.*\.md)$/.test(path),
+    ).map(textOf);
     const bundled = textOf('tools/bundle-loadtest.js').match(/loadtest\/[\w/]+(?=\.ts)/g)!;
     expect(deadPrograms(SOURCES, PROGRAMS, [...texts.flatMap(programsIn), ...bundled])).toEqual([]);
   });
