@@ -72,7 +72,7 @@ function isAllowedByDocument(operation: Operation, { parameters, body }: Call): 
   return fits && violation(operation.body!, body) === '';
 }
 
-/** The rules that docs/reference/api.md lists because OpenAPI cannot express them. */
+/** The rules that the OpenAPI document cannot express, as its description of GET /openapi.json says. */
 function breaksUnwrittenRule({ route }: Operation, { parameters, body }: Call): boolean {
   const has = (name: string): boolean => name in parameters;
   const { lockToken, atomic, ops, shards } = (body ?? {}) as Record<string, any>;

@@ -5,7 +5,9 @@ import { type Schema, violation } from '../e2e/api-document.ts';
 
 interface Call {
   operationId?: string;
-  parameters?: { name: string; required?: boolean }[];
+  description?: string;
+  parameters?: { name: string; required?: boolean; description?: string }[];
+  requestBody?: Schema;
   security?: unknown;
   responses?: Record<string, unknown>;
 }
@@ -105,6 +107,27 @@ test('every operation has an operationId of its own', () => {
   const ids = calls.filter((call) => 'responses' in call).map(({ operationId }) => operationId);
   expect(ids.filter((id) => !/^[a-z][A-Za-z]+$/.test(id ?? ''))).toEqual([]);
   expect(new Set(ids).size).toBe(ids.length);
+});
+
+test('every parameter and field of a request is explained, by itself or by its operation', () => {
+  const calls = Object.values(document.paths).flatMap((methods) => Object.values(methods));
+  const unexplained = calls.flatMap(({ operationId, description, parameters = [], requestBody }) => {
+    const body =
+      document.components.schemas[requestBody?.content['application/json'].schema.$ref.split('/').at(-1)];
+    const fields = Object.entries((body?.properties ?? {}) as Schema).map(([name, field]) => ({
+      name,
+      description: field.description,
+    }));
+    return [...parameters, ...fields]
+      .filter((one) => one.description === undefined && !new RegExp(`\`${one.name}[\`=]`).test(description!))
+      .map(({ name }) => `${operationId} ${name}`);
+  });
+  expect(unexplained).toEqual([]);
+});
+
+test('an adopt can name its owner', () => {
+  const { AdoptBody } = document.components.schemas as Record<string, Schema>;
+  expect(violation(AdoptBody, { newLockToken: 't'.repeat(22), owner: 'web-2' })).toBe('');
 });
 
 test.each([{ sessionId: 's'.repeat(22) }, { mode: 'semaphore', limit: 2 }, { waitMs: 5 }])(

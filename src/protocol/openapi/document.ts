@@ -2,7 +2,8 @@
 import { CODES } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { COMPONENTS } from './components.ts';
-import { type Content, PATH_PARAMETERS, type Route, ROUTES } from './routes.ts';
+import { DESCRIPTIONS } from './descriptions.ts';
+import { type Content, PATH_PARAMETERS, type Route, type RouteId, ROUTES } from './routes.ts';
 import { jsonSchema } from './schemas.ts';
 
 const OPENAPI_VERSION = '3.1.0';
@@ -57,8 +58,13 @@ const RESTORE_HEADER = {
     'Rises with each restore of the cluster; 0 if there was none. Any request may send the highest value that ' +
     'its client has seen: a process with a lower one then rejects it with wrong_cluster',
 };
+const PROTOCOL_HEADER = {
+  schema: { type: 'string' },
+  description: 'The version of the newest WebSocket subprotocol that the server knows, such as 1.4',
+};
 const RESPONSE_HEADERS = {
   'Holdfast-Cluster': { $ref: '#/components/headers/Cluster' },
+  'Holdfast-Protocol': { $ref: '#/components/headers/Protocol' },
   'Holdfast-Restore': { $ref: '#/components/headers/Restore' },
   'Holdfast-Storage': { $ref: '#/components/headers/Storage' },
 };
@@ -88,7 +94,12 @@ function openApi(version: string): object {
     paths: paths(),
     components: {
       schemas: components,
-      headers: { Cluster: CLUSTER_HEADER, Restore: RESTORE_HEADER, Storage: STORAGE_HEADER },
+      headers: {
+        Cluster: CLUSTER_HEADER,
+        Protocol: PROTOCOL_HEADER,
+        Restore: RESTORE_HEADER,
+        Storage: STORAGE_HEADER,
+      },
       securitySchemes: {
         key: { type: 'http', scheme: 'bearer', description: 'An API key, or an access token (JWT)' },
       },
@@ -104,7 +115,7 @@ function paths(): object {
   for (const [id, route] of Object.entries<Route>(ROUTES)) {
     const parameters = PATH_PARAMETERS.filter(({ name }) => route.path.includes(`{${name}}`));
     items[route.path] ??= parameters.length > 0 ? { parameters } : {};
-    items[route.path][route.method.toLowerCase()] = operation(id, route);
+    items[route.path][route.method.toLowerCase()] = operation(id as RouteId, route);
   }
   return items;
 }
@@ -115,8 +126,8 @@ interface Response {
   readonly content?: object;
 }
 
-function operation(operationId: string, route: Route): object {
-  const { summary, description, isOpen, parameters, body, errors } = route;
+function operation(operationId: RouteId, route: Route): object {
+  const { summary, isOpen, parameters, body, errors } = route;
   const responses: Record<string, Response> = {};
   for (const [status, component] of Object.entries(route.responses)) {
     responses[status] = {
@@ -137,7 +148,7 @@ function operation(operationId: string, route: Route): object {
     // A missing body means {}, but some generated clients send null for an optional one.
     ...(body && { requestBody: { required: true, content: contentOf(body) } }),
     responses,
-    ...(description !== undefined && { description }),
+    description: DESCRIPTIONS[operationId].join('\n'),
     ...(isOpen && { security: [] }),
   };
 }

@@ -90,7 +90,7 @@ export const batchBody = z
     }),
     stragglerMs: z.int().min(1).max(LIMITS.requestTimeoutMsMax).optional().meta({
       description:
-        'How long the first result waits for the others, which then get outcome_unknown. An atomic batch ignores it',
+        "Ops that are still open this long after a shard's first result get outcome_unknown. An atomic batch ignores it",
     }),
     ops: z.array(batchOp).max(LIMITS.batchOpsMax),
   })

@@ -2,8 +2,8 @@
  * Every HTTP route of the API, keyed by its operationId. Both the router (api/transports/http/router.ts) and the
  * OpenAPI document (document.ts) are built from this table.
  *
- * To add a route, declare it here and add its handler in api/transports/http/http.ts. The type checker reports a
- * route that has no handler.
+ * To add a route, declare it here, describe it in descriptions.ts, and add its handler in api/transports/http/http.ts.
+ * The type checker reports a route that has no description or handler.
  */
 import type { ErrorCode } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
@@ -23,7 +23,6 @@ export interface Route {
   /** A fixed path, or one that begins with `/v1/locks/{name}` or `/v1/jobs/{name}`. */
   readonly path: string;
   readonly summary: string;
-  readonly description?: string;
   /** Whether the route is served without an API key. */
   readonly isOpen?: boolean;
   /** Query and header parameters, as OpenAPI parameter objects. The handler validates them. */
@@ -84,15 +83,22 @@ const NAME = {
 };
 /** The parameter that each placeholder in a path stands for. */
 export const PATH_PARAMETERS = [NAME];
-const TOKEN = { name: 'Holdfast-Lock-Token', in: 'header', schema: jsonSchema(lockToken) };
+const TOKEN = {
+  name: 'Holdfast-Lock-Token',
+  in: 'header',
+  schema: jsonSchema(lockToken),
+  description: 'The lock token of the claim',
+};
 const SESSION_HEADER = {
   name: 'Holdfast-Session-Id',
   in: 'header',
   required: true,
   schema: jsonSchema(sessionId),
+  description: 'The id of the session',
 };
-const PREFIX = query('prefix', jsonSchema(text(0, LIMITS.nameBytesMax)));
+const PREFIX = query('prefix', jsonSchema(text(0, LIMITS.nameBytesMax)), 'Only names that begin with this');
 const FLAG = { type: 'string', enum: ['true', 'false'], default: 'false' };
+const LIMIT = 'The maximum number of results';
 const CURSOR = 'The nextCursor of the previous page';
 const LIST_CURSOR = query('cursor', { type: 'string', pattern: '^[A-Za-z0-9_-]{3,800}$' }, CURSOR);
 const OUTCOME = query(
@@ -133,16 +139,24 @@ const FORCE = [
   ),
 ];
 
-const PAGE_LIMIT = query('limit', {
-  type: 'integer',
-  minimum: 1,
-  maximum: LIMITS.listLimitMax,
-  default: LIMITS.listLimitDefault,
-});
+const PAGE_LIMIT = query(
+  'limit',
+  {
+    type: 'integer',
+    minimum: 1,
+    maximum: LIMITS.listLimitMax,
+    default: LIMITS.listLimitDefault,
+  },
+  LIMIT,
+);
 const TIME = { type: 'string', format: 'date-time' };
 const HISTORY = [
-  query('from', TIME),
-  query('to', TIME),
+  query(
+    'from',
+    TIME,
+    "The earliest time, such as 2026-12-18T03:12:00Z. Without a zone, the server's applies",
+  ),
+  query('to', TIME, 'The latest time'),
   PAGE_LIMIT,
   query('cursor', { type: 'string', pattern: '^[0-9]{1,14}-[0-9]{1,9}$' }, CURSOR),
 ];
@@ -195,7 +209,6 @@ export const ROUTES = {
     method: 'DELETE',
     path: '/v1/locks/{name}',
     summary: 'Release a claim (204), or force-release a lock (200)',
-    description: 'The response to a forced release has the schema Released',
     parameters: [{ ...TOKEN, description: 'Required unless force is set' }, OUTCOME, ...FORCE],
     responses: { 204: undefined, 200: 'json' },
     errors: [...OP_ERRORS, 'not_held', 'mixed_versions'],
@@ -264,7 +277,7 @@ export const ROUTES = {
     summary: 'List the busiest locks',
     parameters: [
       query('by', { type: 'string', enum: TOP_ORDERS, default: 'contention' }),
-      query('limit', topLimit(LIMITS.topLimitDefault)),
+      query('limit', topLimit(LIMITS.topLimitDefault), LIMIT),
       PREFIX,
     ],
     responses: { 200: 'TopLocks' },
@@ -276,7 +289,7 @@ export const ROUTES = {
     summary: 'List the busiest locks with counts per minute',
     parameters: [
       query('by', { type: 'string', enum: ['contention', 'rate'], default: 'contention' }),
-      query('limit', topLimit(LIMITS.topHistoryLimitDefault)),
+      query('limit', topLimit(LIMITS.topHistoryLimitDefault), LIMIT),
       PREFIX,
     ],
     responses: { 200: 'TopHistory' },
@@ -482,8 +495,6 @@ export const ROUTES = {
     method: 'GET',
     path: '/v1/ws',
     summary: 'Open a WebSocket',
-    description:
-      'Accepts only a WebSocket handshake, with the subprotocol holdfast.v1.json, holdfast.v1.bin, or their v1.1 to v1.4',
     responses: { 101: undefined },
     errors: [...TOP_ERRORS, 'quota_exceeded'],
   },
@@ -513,7 +524,7 @@ export const ROUTES = {
   getOpenApi: {
     method: 'GET',
     path: '/openapi.json',
-    summary: 'Get this document',
+    summary: 'Get the OpenAPI document',
     responses: { 200: 'Report' },
     errors: COMMON_ERRORS,
   },

@@ -134,7 +134,11 @@ export const acquireBody = acquireOf(ACQUIRE_OPTIONS, { lockToken: lockToken.opt
   ACQUIRE_RULES,
 );
 export const renewBody = z.strictObject({ ttlMs: ttlMs.optional(), metadata });
-export const adoptBody = z.strictObject({ newLockToken: lockToken, ttlMs: ttlMs.optional() });
+export const adoptBody = z.strictObject({
+  newLockToken: lockToken,
+  ttlMs: ttlMs.optional(),
+  owner: owner.optional(),
+});
 export const verifyBody = z
   .strictObject({ fencingToken: fencingToken.optional(), lockToken: lockToken.optional() })
   .meta({ description: 'Either fencingToken or lockToken', ...VERIFY_RULES });
@@ -231,7 +235,13 @@ const shardSettings = z
       { propertyNames: { enum: ['name', 'engine', 'weight'] } },
     ),
   );
-const movesPerSecond = z.int().min(1).max(LIMITS.movesPerSecondMax);
+const movesPerSecond = z
+  .int()
+  .min(1)
+  .max(LIMITS.movesPerSecondMax)
+  .describe(
+    `How many slots move per second. A change begins with ${LIMITS.movesPerSecondDefault} by default`,
+  );
 const shardsFields = {
   shards: z.array(shardSettings).min(1).max(LIMITS.shardsMax),
   slots: z.int().min(LIMITS.slots).max(LIMITS.slots).optional(),
@@ -330,7 +340,7 @@ export const shardsStatus = z.object({
   ),
 });
 
-/** A response that docs/reference/api.md describes, and that generated clients see as a plain object. */
+/** A response that descriptions.ts describes, and that generated clients see as a plain object. */
 export const report = z.looseObject({});
 export const events = z.object({
   name: name.optional(),

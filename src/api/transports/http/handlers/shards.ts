@@ -1,4 +1,4 @@
-/** The operator calls that inspect and change the shards (docs/reference/api.md, "Shards"). */
+/** The operator calls that inspect and change the shards (protocol/openapi/descriptions.ts). */
 import { ConfigError } from '../../../../platform/config/error.ts';
 import { checkShards } from '../../../../platform/config/shards.ts';
 import type { ErrorCode } from '../../../../platform/errors.ts';
