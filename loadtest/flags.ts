@@ -50,7 +50,7 @@ Examples:
   holdfast load --merge first.json second.json
 
 Exits with 1 if an op failed, none was measured, a lock had two holders or a fencing
-token did not rise.
+token did not rise. A slow or inconclusive run alone gives 0.
 docs/reference/load.md explains the workload files, the profiles and the figures.`;
 
 export function addLoadFlags(command: Command): Command {

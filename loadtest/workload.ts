@@ -1,5 +1,5 @@
 /**
- * Parses workload files, which describe what the clients of a run do. docs/reference/load.md documents the
+ * Parses workload files, which describe what the clients of a run do. loadtest/README.md documents the
  * format, and workloads/ has the built-in files.
  *
  * A client runs the cycle of its part once per arrival:

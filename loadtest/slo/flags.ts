@@ -27,8 +27,8 @@ In a checkout, npm run slo without --url starts its own servers, and runs all
 service levels. Only then do --members and --node-args apply.
 
 Exits with 0 if every target was met, with 1 if a profile was missed, inconclusive,
-skipped or unsafe, and with 78 if the settings are invalid. docs/reference/load.md
-explains slo.yaml and the report.`;
+skipped or unsafe, with 78 if the settings are invalid, and with 130 after Ctrl-C.
+docs/reference/load.md explains slo.yaml and the report.`;
 
 export function addSloFlags(command: Command): Command {
   const words = (text: string): string[] => text.split(/[\s,]+/).filter((word) => word !== '');

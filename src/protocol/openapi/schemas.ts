@@ -239,9 +239,7 @@ const movesPerSecond = z
   .int()
   .min(1)
   .max(LIMITS.movesPerSecondMax)
-  .describe(
-    `How many slots move per second. A change begins with ${LIMITS.movesPerSecondDefault} by default`,
-  );
+  .describe(`How many slots move per second. Default ${LIMITS.movesPerSecondDefault}`);
 const shardsFields = {
   shards: z.array(shardSettings).min(1).max(LIMITS.shardsMax),
   slots: z.int().min(LIMITS.slots).max(LIMITS.slots).optional(),
