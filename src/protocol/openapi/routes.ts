@@ -66,7 +66,6 @@ const ACQUIRE_ERRORS: readonly ErrorCode[] = [
   'quota_exceeded',
   'queue_full',
   'already_succeeded',
-  'mixed_versions',
 ];
 const TOP_ERRORS: readonly ErrorCode[] = [...COMMON_ERRORS, 'draining'];
 const HISTORY_ERRORS: readonly ErrorCode[] = [...COMMON_ERRORS, 'not_found'];
@@ -185,7 +184,7 @@ export const ROUTES = {
     summary: 'Release the claim that the body names',
     body: 'ReleaseRequest',
     responses: { 204: undefined },
-    errors: [...OP_ERRORS, 'not_held', 'mixed_versions'],
+    errors: [...OP_ERRORS, 'not_held'],
   },
   acquireLock: {
     method: 'POST',
@@ -211,7 +210,7 @@ export const ROUTES = {
     summary: 'Release a claim (204), or force-release a lock (200)',
     parameters: [{ ...TOKEN, description: 'Required unless force is set' }, OUTCOME, ...FORCE],
     responses: { 204: undefined, 200: 'json' },
-    errors: [...OP_ERRORS, 'not_held', 'mixed_versions'],
+    errors: [...OP_ERRORS, 'not_held'],
   },
   getLock: {
     method: 'GET',
@@ -238,7 +237,7 @@ export const ROUTES = {
     summary: 'Turn an exclusive claim into a shared one',
     parameters: [{ ...TOKEN, required: true }],
     responses: { 200: 'Claim' },
-    errors: [...OP_ERRORS, 'not_held', 'mode_conflict', 'mixed_versions'],
+    errors: [...OP_ERRORS, 'not_held', 'mode_conflict'],
   },
   adoptLock: {
     method: 'POST',
@@ -247,7 +246,7 @@ export const ROUTES = {
     parameters: [{ ...TOKEN, required: true }],
     body: 'AdoptBody',
     responses: { 200: 'Claim' },
-    errors: [...OP_ERRORS, 'not_held', 'session_bound', 'idempotency_mismatch', 'mixed_versions'],
+    errors: [...OP_ERRORS, 'not_held', 'session_bound', 'idempotency_mismatch'],
   },
   getLockHistory: {
     method: 'GET',
@@ -269,7 +268,7 @@ export const ROUTES = {
       LIST_CURSOR,
     ],
     responses: { 200: 'LockList' },
-    errors: [...TOP_ERRORS, 'moving', 'mixed_versions'],
+    errors: [...TOP_ERRORS, 'moving'],
   },
   getTopLocks: {
     method: 'GET',
@@ -322,7 +321,7 @@ export const ROUTES = {
     summary: 'List jobs, each with its last firing',
     parameters: [PREFIX, PAGE_LIMIT, LIST_CURSOR],
     responses: { 200: 'JobList' },
-    errors: [...TOP_ERRORS, 'moving', 'mixed_versions'],
+    errors: [...TOP_ERRORS, 'moving'],
   },
   getJob: {
     method: 'GET',
@@ -330,7 +329,7 @@ export const ROUTES = {
     summary: 'List the firings of a job',
     parameters: [PAGE_LIMIT, query('cursor', { type: 'string', pattern: '^[1-9][0-9]{0,15}$' }, CURSOR)],
     responses: { 200: 'Job' },
-    errors: [...OP_ERRORS, 'mixed_versions'],
+    errors: [...OP_ERRORS],
   },
   resetFiring: {
     method: 'POST',
@@ -338,7 +337,7 @@ export const ROUTES = {
     summary: 'Delete the record of a firing, so that it can run again',
     body: 'ResetBody',
     responses: { 204: undefined },
-    errors: [...OP_ERRORS, 'not_found', 'lock_held', 'mixed_versions'],
+    errors: [...OP_ERRORS, 'not_found', 'lock_held'],
   },
   skipFiring: {
     method: 'POST',
@@ -346,7 +345,7 @@ export const ROUTES = {
     summary: 'Mark a firing as succeeded',
     body: 'SkipBody',
     responses: { 204: undefined },
-    errors: [...OP_ERRORS, 'quota_exceeded', 'mixed_versions'],
+    errors: [...OP_ERRORS, 'quota_exceeded'],
   },
 
   openSession: {
