@@ -5,7 +5,7 @@ import { type Holder, verifySlot } from '../../audit/verify.ts';
 import type { LockState } from '../../client/protocol/response.ts';
 import { queryOf } from '../../client/transport/reading.ts';
 import { NEVER } from '../client/history.ts';
-import { withinRateLimit } from '../client/rate-limit.ts';
+import { withinRateLimit } from '../client/retries.ts';
 import { readLock } from '../client/read-lock.ts';
 import { openClient, type ServiceFlags } from '../client/service.ts';
 import { quoted } from '../client/text.ts';

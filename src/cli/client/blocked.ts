@@ -1,9 +1,10 @@
 /** `holdfast blocked`: who waits for whom, and possible deadlocks. */
+import { HoldfastError } from '../../client/index.ts';
 import { queryOf } from '../../client/transport/reading.ts';
 import type { Cycle, WaitedLock, Waits } from '../../protocol/responses.ts';
 import type { Layout } from './fitting.ts';
 import { isTerminal, printHint, type Row, writeJson, writeTable } from './output.ts';
-import { withinRateLimit } from './rate-limit.ts';
+import { withinRateLimit } from './retries.ts';
 import { clusterReader } from './read-lock.ts';
 import { noticeLine, type ServiceFlags } from './service.ts';
 import { printable, showDuration, showHeld, showMissing, showOwner, showWaited } from './text.ts';
@@ -17,11 +18,15 @@ const HEADER: Row = ['WAITER', 'WAITS', 'FOR', 'HELD BY', 'SINCE'];
 const PRINCIPALS: Row = ['WAITER PRINCIPAL', 'HOLDER PRINCIPAL'];
 const LAYOUT: Layout = { text: ['WAITER', 'FOR', 'HELD BY', ...PRINCIPALS], optional: PRINCIPALS };
 const NO_OWNER = '(no owner)';
+const TOO_OLD = 'The server is too old for holdfast blocked: upgrade it to 0.13.0 or later';
 
 export async function blocked(prefix: string | undefined, flags: BlockedFlags): Promise<void> {
   const query = queryOf({ prefix, limit: flags.limit, standbys: flags.standbys ? 'true' : undefined });
   const read = clusterReader(flags);
-  const waits = await withinRateLimit(() => read<Waits>(`/v1/waits?${query}`));
+  const waits = await withinRateLimit(() => read<Waits>(`/v1/waits?${query}`)).catch((error: unknown) => {
+    const isUnknown = error instanceof HoldfastError && error.code === 'not_found';
+    throw isUnknown ? new HoldfastError('server_too_old', TOO_OLD) : error;
+  });
   if (flags.json) return writeJson(waits);
   const rows = waits.locks.flatMap(rowsOf);
   const hasPrincipals = rows.some((row) => row.slice(HEADER.length).some((cell) => cell !== ''));

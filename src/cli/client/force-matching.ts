@@ -2,11 +2,11 @@
  * `holdfast force-release --prefix` and `--owner`. It lists all matching claims first, and then ends each by its
  * fencing token. So a claim that is granted meanwhile stays, even on a listed lock.
  */
-import { setTimeout as pause } from 'node:timers/promises';
 import { type Holdfast, HoldfastError } from '../../client/index.ts';
 import { CommandError, Exit } from '../exit.ts';
 import { lockPages } from './lock-pages.ts';
 import { writeJson, writeTable } from './output.ts';
+import { retrying } from './retries.ts';
 import { noticeLine, openClient } from './service.ts';
 import type { ForceFlags } from './states.ts';
 import { quoted } from './text.ts';
@@ -20,7 +20,6 @@ const PAGE_TIMEOUT_MS = 15_000;
 const RETRY_FOR_MS = 60_000;
 /** A wrong address should fail soon. */
 const FIRST_RETRY_FOR_MS = 5_000;
-const RETRY_MS = 500;
 
 type Claim = readonly [name: string, fencingToken: number];
 
@@ -142,7 +141,7 @@ async function release(client: Holdfast, matches: Matches, reason: string): Prom
   const loops = Array.from({ length: OPEN_RELEASES }, async () => {
     for (const [name, fencingToken] of claims) {
       try {
-        await retrying(() => client.forceRelease(name, { reason, fencingToken }));
+        await retrying(() => client.forceRelease(name, { reason, fencingToken }), RETRY_FOR_MS);
         matches.released++;
       } catch (error) {
         if (!(error instanceof HoldfastError) || error.code !== 'not_held') throw error;
@@ -151,14 +150,4 @@ async function release(client: Holdfast, matches: Matches, reason: string): Prom
     }
   });
   for (const result of await Promise.allSettled(loops)) if (result.status === 'rejected') throw result.reason;
-}
-
-async function retrying<T>(call: () => Promise<T>, forMs = RETRY_FOR_MS): Promise<T> {
-  for (const end = performance.now() + forMs; ; await pause(RETRY_MS)) {
-    try {
-      return await call();
-    } catch (error) {
-      if (!(error instanceof HoldfastError) || !error.retryable || performance.now() > end) throw error;
-    }
-  }
 }

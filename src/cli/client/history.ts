@@ -5,7 +5,7 @@ import type { Events, ShownEvent } from '../../protocol/responses.ts';
 import { CommandError, Exit } from '../exit.ts';
 import { type HeldClaim, holdersAt, type HoldersAt, type Trail } from './holders-at.ts';
 import { isTerminal, type Row, writeJson, writeTable } from './output.ts';
-import { withinRateLimit } from './rate-limit.ts';
+import { withinRateLimit } from './retries.ts';
 import { readLock } from './read-lock.ts';
 import { serversOf, type ServiceFlags } from './service.ts';
 import { printable, quoted, showDuration } from './text.ts';

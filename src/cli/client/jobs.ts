@@ -9,7 +9,7 @@ import type { Firing, JobFirings, JobList } from '../../protocol/responses.ts';
 import { CommandError, Exit } from '../exit.ts';
 import type { Layout } from './fitting.ts';
 import { isTerminal, printHint, type Row, writeJson, writeTable } from './output.ts';
-import { withinRateLimit } from './rate-limit.ts';
+import { withinRateLimit } from './retries.ts';
 import { serversOf, type Service, type ServiceFlags } from './service.ts';
 import { quoted, showDuration } from './text.ts';
 

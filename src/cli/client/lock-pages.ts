@@ -1,7 +1,7 @@
 /** Lists locks for `ls` and `force-release`. Unlike the client library, it also finds the owners of their sessions. */
 import { queryOf } from '../../client/transport/reading.ts';
 import type { LockList, LockState } from '../../protocol/responses.ts';
-import { withinRateLimit } from './rate-limit.ts';
+import { withinRateLimit } from './retries.ts';
 import { clusterReader } from './read-lock.ts';
 import type { ServiceFlags } from './service.ts';
 

@@ -3,7 +3,7 @@ import { badRequest } from '../../client/errors.ts';
 import { Cluster } from '../../client/transport/dialing/cluster.ts';
 import { changedPathMessage, lockPath } from '../../client/transport/lock-path.ts';
 import { readJson } from '../../client/transport/reading.ts';
-import { withinRateLimit } from './rate-limit.ts';
+import { withinRateLimit } from './retries.ts';
 import { serversOf, type ServiceFlags } from './service.ts';
 
 const TIMEOUT_MS = 10_000;

@@ -5,6 +5,7 @@ import type { Layout } from './fitting.ts';
 import { lockPages } from './lock-pages.ts';
 import { isTerminal, type Row, terminalWidth, writeJson, writeTable } from './output.ts';
 import { readLock } from './read-lock.ts';
+import { retrying } from './retries.ts';
 import { noticeLine, openClient, type ServiceFlags } from './service.ts';
 import { quoted, showDuration, showHeld, showOwner, showWaited } from './text.ts';
 
@@ -24,6 +25,8 @@ export interface VerifyFlags extends ServiceFlags {
   readonly fencingToken?: number;
 }
 
+/** As long as the commands that use the client library. */
+const GET_RETRY_FOR_MS = 10_000;
 const HEADER: Row = ['NAME', 'MODE', 'OWNER', 'FENCING TOKEN', 'EXPIRES IN', 'WAITING'];
 const LAYOUT: Layout = { text: ['NAME', 'OWNER'], optional: ['FENCING TOKEN', 'MODE', 'EXPIRES IN'] };
 const GET_HEADER: Row = [...HEADER, 'FOR', 'PRINCIPAL'];
@@ -73,7 +76,7 @@ function listedRows(lock: LockState): Row[] {
 }
 
 export async function get(name: string, flags: ServiceFlags): Promise<void> {
-  const state = await readLock<LockState>(name, '?waiters=true', flags);
+  const state = await retrying(() => readLock<LockState>(name, '?waiters=true', flags), GET_RETRY_FOR_MS);
   if (flags.json) return writeJson(state);
   const { holders, waiters = [], queueLength } = state;
   const rows = [

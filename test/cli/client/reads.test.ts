@@ -1,0 +1,41 @@
+/** Commands that read over HTTP, against a server that can't serve them. */
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { expect, it, onTestFinished } from 'vitest';
+import { blocked } from '../../../src/cli/client/blocked.ts';
+import { get } from '../../../src/cli/client/states.ts';
+
+type Response = readonly [status: number, body: object];
+
+function problem(status: number, code: string): Response {
+  return [status, { type: `urn:holdfast:error:${code}`, code }];
+}
+
+/** Sends these responses in order. Returns its address. */
+async function serve(...responses: Response[]): Promise<string> {
+  const server = createServer((_, response) => {
+    const [status, body] = responses.shift()!;
+    response.writeHead(status, { connection: 'close' }).end(JSON.stringify(body));
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => void server.close());
+  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+}
+
+it('get retries during a failover, but not a rejected key', async () => {
+  const url = await serve(
+    problem(503, 'shard_unavailable'),
+    problem(401, 'unauthenticated'),
+    problem(403, 'forbidden'),
+  );
+  await expect(get('a', { url })).rejects.toMatchObject({ code: 'unauthenticated' });
+});
+
+it('blocked says that a server without its route is too old', async () => {
+  const url = await serve(problem(404, 'not_found'));
+  await expect(blocked(undefined, { url })).rejects.toMatchObject({
+    code: 'server_too_old',
+    message: expect.stringContaining('0.13.0'),
+  });
+});
