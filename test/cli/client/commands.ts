@@ -3,6 +3,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
 import { useServer } from '../../client/live/server.ts';
 import { HttpClient } from '../../e2e/http.ts';
 import { startHoldfast, temporaryFolder } from '../../../harness/servers/holdfast.ts';
@@ -10,6 +11,7 @@ import { holdfast, type Ran } from '../command.ts';
 import { MAIN, Started } from './started.ts';
 
 const live = useServer();
+const [unusedPort] = await freePorts(1);
 
 const call = (args: string[], settings: Record<string, string> = {}): Promise<Ran> =>
   holdfast(args, tmpdir(), { HOLDFAST_URL: live.server.url, ...settings });
@@ -289,7 +291,7 @@ describe('faults', () => {
     [64, ['get', 'a\u0007'], {}, /bad_request/],
     [64, ['verify', 'a'], {}, /no token/],
     [64, ['top', '--sort', 'size\u001b[2J'], {}, /Allowed choices are waiters, held, rate/],
-    [69, ['get', 'a'], { HOLDFAST_URL: 'http://127.0.0.1:1' }, /ECONNREFUSED/],
+    [69, ['get', 'a'], { HOLDFAST_URL: `http://127.0.0.1:${unusedPort}` }, /ECONNREFUSED/],
     [78, ['get', 'a'], { HOLDFAST_URL: 'localhost' }, /HOLDFAST_URL is "localhost"; allowed: /],
     [78, ['get', 'a'], { HOLDFAST_URL: 'http://me:sesame@127.0.0.1:1' }, /contains a user name or password/],
     [78, ['shards', 'status', '--url', 'http://me:sesame#@127.0.0.1:1'], {}, /--url contains a user name/],
