@@ -351,6 +351,8 @@ export class Environment {
     const confirmed = appended.then(
       (revision) => {
         if (this.isDisplaced()) throw this.dataFileLost('unknown');
+        // The append has checked the log, and in a way that doesn't slow the next write.
+        this.logCheck.refresh();
         return revision;
       },
       (failure: unknown) => this.saveFailed(failure),

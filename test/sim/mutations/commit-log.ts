@@ -68,8 +68,22 @@ export const COMMIT_LOG_MUTATIONS: readonly Mutation[] = [
   {
     name: 'commit log: a logged commit does not check its term',
     file: LOG,
-    find: ' || current !== expectedRevision',
+    find: ' || term !== expectedRevision',
     replace: '',
+    tests: POWER_CUTS,
+  },
+  {
+    name: "commit log: an append overlooks another thread's edits",
+    file: LOG,
+    find: ' && lastAppend.end === this.shared.fields[Field.end]',
+    replace: '',
+    tests: POWER_CUTS,
+  },
+  {
+    name: 'commit log: a transaction copies the first put of a key instead of the last',
+    file: LOG,
+    find: 'keys.map((key, index) => [key, index])',
+    replace: 'keys.map((key) => [key, keys.indexOf(key)])',
     tests: POWER_CUTS,
   },
   {

@@ -100,6 +100,7 @@ export class CommitLog {
   private frame: Buffer | undefined;
   private isWriting = false;
   private base: Base | undefined;
+  private lastAppend: LastAppend | undefined;
 
   /** @throws LogDamage */
   constructor(database: Database, file: LogFile, memory: SharedMemory) {
@@ -151,18 +152,36 @@ export class CommitLog {
    */
   append(termKey: Buffer, expectedRevision: number, edits: readonly Edit[]): Appended {
     const { fields } = this.shared;
-    const { mark, storedRevision, storedTerm } = this.baseOf(termKey);
+    const base = this.baseOf(termKey);
+    const { mark } = base;
     if (this.isWriting || mark === undefined || mark.fileId !== this.file.id) return 'declined';
     const reserved = this.locked(() => {
       if (fields[Field.openSalt] !== mark.salt) return 'sealed';
       if (fields[Field.editsSalt] !== mark.salt) this.restart(mark.salt);
-      this.copyEdits();
-      const last = lastEditOf(this.edits, termKey);
-      const current = last === undefined ? storedTerm : modRevisionAfter(last);
-      if (current === 0 || current !== expectedRevision) return 'declined';
-      return this.reserve(edits, (this.edits.at(-1)?.revision ?? storedRevision) + 1);
+      const { revision, term } = this.tipOf(base);
+      if (term === 0 || term !== expectedRevision) return 'declined';
+      return this.reserve(edits, revision + 1);
     });
-    return typeof reserved === 'string' ? reserved : this.write(reserved);
+    if (typeof reserved === 'string') return reserved;
+    const { revision, end } = reserved;
+    const isTermPut = 'value' in (lastEditOf(edits, termKey) ?? {});
+    this.lastAppend = isTermPut ? { base, end, revision, term: revision } : undefined;
+    return this.write(reserved);
+  }
+
+  /**
+   * Needs the mutex. A thread that writes alone doesn't read its edits back, because they would live until the next
+   * transaction, and lengthen the pauses of the garbage collector.
+   */
+  private tipOf(base: Base): Tip {
+    const { lastAppend } = this;
+    if (lastAppend?.base === base && lastAppend.end === this.shared.fields[Field.end]) return lastAppend;
+    this.copyEdits();
+    const last = lastEditOf(this.edits, base.termKey);
+    return {
+      revision: this.edits.at(-1)?.revision ?? base.storedRevision,
+      term: last === undefined ? base.storedTerm : modRevisionAfter(last),
+    };
   }
 
   /** Every change of LMDB draws a new salt, so LMDB is read only once per salt and term. */
@@ -270,7 +289,7 @@ export class CommitLog {
       return previous;
     });
     const pending = this.edits.filter(({ revision }) => revision > before);
-    for (const edit of pending) database.apply(edit, edit.revision);
+    for (const edit of withoutOverwritten(pending)) database.apply(edit, edit.revision);
     if (pending.length > 0) database.setRevision(pending.at(-1)!.revision, undefined);
     const result = run();
     const revision = database.revision();
@@ -322,6 +341,18 @@ interface Base {
   readonly storedTerm: number;
 }
 
+/** The revision after all edits, durable or not, and the mod revision of a term key then. */
+interface Tip {
+  readonly revision: number;
+  readonly term: number;
+}
+
+/** It is the tip for as long as the edits follow `base`, and end at `end`. */
+interface LastAppend extends Tip {
+  readonly base: Base;
+  readonly end: number;
+}
+
 /** A commit that is in memory, and the frame that will make it durable. */
 interface Reservation {
   readonly frame: Buffer;
@@ -333,6 +364,13 @@ interface Reservation {
   readonly end: number;
   /** The count when it was appended. */
   readonly failedWrites: number;
+}
+
+/** Leaves out each put of a key that is put again. Every commit puts its term key, so that is nearly half of them. */
+function withoutOverwritten(edits: readonly LoggedEdit[]): LoggedEdit[] {
+  const keys = edits.map((edit) => ('value' in edit ? edit.key.toString('latin1') : undefined));
+  const lastPuts = new Map(keys.map((key, index) => [key, index]));
+  return edits.filter((_, index) => keys[index] === undefined || lastPuts.get(keys[index]) === index);
 }
 
 /** Unpredictable, so that no client can put bytes that look like a frame into a journal entry. */

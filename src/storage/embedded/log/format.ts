@@ -42,7 +42,7 @@ export type Edit =
 export type LoggedEdit = Edit & { readonly revision: number };
 
 /** Returns the last edit that puts or deletes this key. */
-export function lastEditOf(edits: readonly LoggedEdit[], key: Buffer): LoggedEdit | undefined {
+export function lastEditOf<Each extends Edit>(edits: readonly Each[], key: Buffer): Each | undefined {
   return edits.findLast((edit) =>
     'value' in edit ? edit.key.equals(key) : edit.key.compare(key) <= 0 && key.compare(edit.upTo) < 0,
   );

@@ -10,6 +10,7 @@ import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { until } from '../../../../harness/patience.ts';
 import { LIMITS } from '../../../../src/platform/limits.ts';
 import { ShardCopier } from '../../../../src/storage/embedded/copy.ts';
+import { LmdbDatabase } from '../../../../src/storage/embedded/database.ts';
 import { BLOCK_BYTES } from '../../../../src/storage/embedded/log/format.ts';
 import { EMBEDDED_MAINTENANCE } from '../../../../src/storage/embedded/maintenance.ts';
 import { openEmbeddedStore } from '../../../../src/storage/embedded/store.ts';
@@ -329,4 +330,11 @@ it('on macOS, every write is followed by the call that empties the cache of the 
   for (const key of ['j5', 'j6', 'j7']) await commit(key).then(() => calls.push('respond'));
   // Through LMDB; the first frame, which may overwrite an old one; a later frame.
   expect(calls.join(' ')).toBe('flush respond flush write flush respond write flush respond');
+});
+
+it('copies a key into LMDB only once, however many commits have put it', async () => {
+  const apply = vi.spyOn(LmdbDatabase.prototype, 'apply');
+  await store.status();
+  expect(apply.mock.calls.map(([{ key }]) => String(key))).toEqual(['j4', 'j1', 'term', 'j3']);
+  expect(await store.get('term')).toMatchObject({ value: Buffer.from('j3'), modRevision: revision });
 });
