@@ -9,7 +9,7 @@ import { sum } from '../../loadtest/results/statistics.ts';
 import { check, errorsOf } from '../costs/scale/fit.ts';
 import { modelPoints } from '../costs/scale/observe.ts';
 import { clients } from './clients.ts';
-import { callers, failures, levelsInBrief } from './headline.ts';
+import { callers, headline } from './headline.ts';
 import { profiles, readGoals, readLevels } from './levels.ts';
 import { curve } from './overload.ts';
 import { readAuditResults, readResult } from './parts.ts';
@@ -20,6 +20,7 @@ import { count, errorsText, method, percent, source, table, times, withRange } f
 
 export const PAGES = [
   'README.md',
+  'bench/README.md',
   'docs/reference/performance.md',
   'docs/reference/alternatives.md',
   'docs/operating/capacity.md',
@@ -113,7 +114,8 @@ function bill(prices = readPrices(join(ROOT, 'deploy/prices.yaml'))): string[] {
 /** Each returns its paragraphs. */
 const BLOCKS: Readonly<Record<string, () => string[]>> = {
   ...{ cases, failover, availability, alternatives, audited, costs, bill },
-  ...{ callers, levelsInBrief, failures },
+  callers,
+  headline,
   clients,
   http,
   levels: () => profiles(readLevels()),

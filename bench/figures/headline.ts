@@ -1,23 +1,15 @@
 /** The README's figures: what an application gets, the service levels, and what failures cost. */
 import { whole } from '../../loadtest/report/text.ts';
-import { median, sum } from '../../loadtest/results/statistics.ts';
+import { median } from '../../loadtest/results/statistics.ts';
 import type { LoopRow } from '../alternatives/patterns/closed-loop.ts';
 import { PATTERNS } from '../alternatives/patterns/patterns.ts';
-import { isMet, judged, labelOf, missedTargets, readGoals, readLevels } from './levels.ts';
+import { isMet, labelOf, missedTargets, readGoals, readLevels } from './levels.ts';
 import { type Context, readResult } from './parts.ts';
 import { homeFault, readPauses } from './pauses.ts';
 import { roughly } from './refit.ts';
-import { count, errorsText, table } from './text.ts';
+import { measured, table } from './text.ts';
 
 const PERFORMANCE = 'docs/reference/performance.md';
-
-/** How a level differs from one process that acquires and releases. */
-const LEVELS: Readonly<Record<string, string>> = {
-  production: ': TLS, keys, quotas, audit log',
-  cluster: ': three processes',
-  mixed: ': 80 % reads',
-  'cached-cluster': ': three processes, Redis',
-};
 
 const seconds = (ms: number): string => `${roughly(ms / 1_000)} s`;
 const versionsOf = (...results: Context[]): string =>
@@ -44,44 +36,46 @@ export function callers(result = readResult('default-server')): string[] {
   ];
 }
 
-export function levelsInBrief(levels = readLevels(), goals = readGoals()): string[] {
-  const rows = levels
-    .flatMap((part) => part.rows)
-    .map((row) => [labelOf(row) + (LEVELS[row.name] ?? ''), whole(row.rate), ...judged(row)]);
-  const further = goals.flatMap((part) => part.rows);
-  const missed = further.filter((row) => !isMet(row)).map((row) => `${labelOf(row)} (${missedTargets(row)})`);
-  return [
-    table('level | ops/s | target: measured | verdict', rows),
-    `Version ${versionsOf(...levels)}. Of ${further.length} [further goals](${PERFORMANCE}#further-goals), ` +
-      `version ${versionsOf(...goals)} missed ${missed.join(' and ') || 'none'}.`,
+export function headline(): string[] {
+  const { kill, freeze } = readPauses();
+  const [crash, frozen] = [kill, freeze].map(({ times }) => seconds(median(times)));
+  const failover = readResult('failover');
+  const items = [
+    rates(),
+    misses('[service levels]', 'service-levels', readLevels()),
+    misses('[further goals]', 'further-goals', readGoals()),
+    `When one of three processes crashes, its locks [pause](${PERFORMANCE}#failover) for ${crash}; when it freezes, for ${frozen} (version ${failover.version}).`,
+    regionLoss(),
   ];
+  return [items.map((item) => `- ${item}`).join('\n')];
 }
 
-export function failures(): string[] {
-  const { kill, freeze, loaded } = readPauses();
-  const pause = ({ times }: typeof kill): string => seconds(median(times));
-  const link = (event: string, anchor: string): string => `[${event}](${PERFORMANCE}#${anchor})`;
-  const crash = `its locks pause for ${pause(kill)}, or ${pause(loaded)} at 66,667 ops/s`;
-  const version = versionsOf(...(['failover', 'loaded', 'rollouts', 'region-loss'] as const).map(readResult));
-  return [
-    table(`event | what applications see in version ${version}`, [
-      [link('one of three processes crashes', 'failover'), crash],
-      ['it freezes', `they pause for ${pause(freeze)}`],
-      [link('a rollout, with ten million locks', 'rollouts'), rollout()],
-      [link('the home region is lost', 'failover'), regionLoss()],
-    ]),
-  ];
+function rates({ rows } = readResult('gate')): string {
+  const [steady, peak] = ['steady', 'peak'].map((name) => {
+    const { rate, figures } = rows.find((row) => row.name === name)!;
+    const latency =
+      figures && `a P50 of ${measured(figures.p50Ms)} ms and a P95 of ${measured(figures.p95Ms)} ms`;
+    return `${whole(rate)} ops/s ${latency ? `at ${latency}` : 'not at all'}`;
+  });
+  return `In batches, one process serves ${steady}, and ${peak}.`;
 }
 
-function rollout(result = readResult('rollouts')): string {
-  const { slowestMs, errors, acquires, lost } = result.rows.find(({ event }) => event === 'surge')!;
-  const failed = errorsText(sum(Object.values(errors)) / acquires);
-  return `the slowest acquire takes ${seconds(slowestMs)}; ${count(lost)} locks lost${failed}`;
+function misses(link: string, anchor: string, parts: ReturnType<typeof readLevels>): string {
+  const rows = parts.flatMap((part) => part.rows);
+  const missed = rows.filter((row) => !isMet(row)).map((row) => `${labelOf(row)} (${missedTargets(row)})`);
+  const met = `Version ${versionsOf(...parts)} meets ${rows.length - missed.length} of ${rows.length} ${link}(${PERFORMANCE}#${anchor})`;
+  return missed.length === 0 ? `${met}.` : `${met}, and misses ${missed.join(' and ')}.`;
 }
 
-function regionLoss(): string {
-  const { times, runsThatLost } = homeFault(readResult('region-loss'), 'is killed');
-  const pause = `${seconds(median(times))}, at most ${seconds(Math.max(...times))}`;
-  const losses = `${runsThatLost(/ of 10 s/)} runs lost 10 s locks or sessions`;
-  return `global locks pause for ${pause}; ${losses}, ${runsThatLost(/ of 15 s/)} any of 15 s`;
+/** The worse of the two faults, for each figure. */
+function regionLoss(result = readResult('region-loss')): string {
+  const faults = (['is killed', 'is cut off'] as const).map((fault) => homeFault(result, fault));
+  const longest = seconds(Math.max(...faults.flatMap(({ times }) => times)));
+  const [short, long] = [/ of 10 s/, / of 15 s/].map((ttl) =>
+    Math.max(...faults.map(({ runsThatLost }) => runsThatLost(ttl))),
+  );
+  return (
+    `When their home region is lost, global locks pause for up to ${longest}. With a TTL of 15 s, ${long} of ` +
+    `${result.runs} runs lost a lock or session; with 10 s, ${short} did (version ${result.version}).`
+  );
 }

@@ -42,11 +42,11 @@ export function homeFault({ figures: all, runs }: Result<'region-loss'>, fault: 
   const times = figures.filter(({ what }) => what.endsWith('slots served')).map(({ value }) => 1_000 * value);
   // Every run has the same figures.
   const perRun = figures.length / runs;
-  const runsThatLost = (kind: RegExp): string => {
+  const runsThatLost = (kind: RegExp): number => {
     const hit = figures.flatMap(({ what, value }, i) =>
       value > 0 && kind.test(what) ? Math.floor(i / perRun) : [],
     );
-    return `${new Set(hit).size} of ${runs}`;
+    return new Set(hit).size;
   };
   return { times, runsThatLost };
 }
@@ -56,7 +56,11 @@ export function regionLoss(home: Result<'region-loss'>): string[] {
   const rows = (['is killed', 'is cut off'] as const).map((fault) => {
     const { times, runsThatLost } = homeFault(home, fault);
     const kinds = [/(locks|\d sessions) of 10 s/, /wide sessions of 10 s/, / of 15 s/];
-    return [fault, withRange(median(times), times), ...kinds.map(runsThatLost)];
+    return [
+      fault,
+      withRange(median(times), times),
+      ...kinds.map((kind) => `${runsThatLost(kind)} of ${home.runs}`),
+    ];
   });
   return [
     'One of three simulated [regions](../operating/regions.md) fails, while clients in the other two hold locks and sessions. ' +
