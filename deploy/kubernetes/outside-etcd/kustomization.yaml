@@ -7,5 +7,5 @@ configMapGenerator:
   - name: shards
     files: [shards.yaml]
 images:
-  - { name: holdfast, newName: registry.example/holdfast, newTag: 0.12.0 }
+  - { name: holdfast, newName: registry.example/holdfast, newTag: 0.13.0 }
 # components: [../aws, ../tls, ../scale-by-rate]

@@ -8,6 +8,6 @@ configMapGenerator:
   - name: shards
     files: [shards.yaml]
 images:
-  - { name: holdfast, newName: registry.example/holdfast, newTag: 0.12.0 }
+  - { name: holdfast, newName: registry.example/holdfast, newTag: 0.13.0 }
   - { name: gcr.io/etcd-development/etcd, newTag: v3.6.16 }
 # components: [../aws, ../tls, ../scale-by-rate]
