@@ -86,6 +86,8 @@ export class Arena extends RowHeads {
   /** By size class: the first free block for rows, then for metadata. */
   private freeLists: Int32Array | undefined;
   private unitsInLists = 0;
+  /** The block that `prefetchFree` loads next. */
+  private nextToPrefetch = 0;
   /** Pairs of position and end: zeroed memory of former index regions, from which new blocks are cut. */
   private readonly spare: number[] = [];
 
@@ -140,6 +142,19 @@ export class Arena extends RowHeads {
     return (
       this.cells[word] ^ this.cells[word + WORDS_PER_CACHE_LINE] ^ this.cells[word + SHORT_ROW_WORDS - 1]
     );
+  }
+
+  /** Begins with the block that the next row gets, if it has the size of the last one. */
+  beginPrefetchFree(): void {
+    this.nextToPrefetch = this.freeLists === undefined ? 0 : this.freeLists[this.allocatedClass];
+  }
+
+  /** Like `prefetch`, for one free block after the other. Nothing may be allocated since `beginPrefetchFree`. */
+  prefetchFree(): number {
+    const at = this.nextToPrefetch;
+    if (at === 0) return 0;
+    this.nextToPrefetch = this.cells[2 * at + NEXT];
+    return this.prefetch(this.base + at);
   }
 
   /** Allocates the block of a row that has `bytes` after its head. */

@@ -3,6 +3,7 @@
  * an op waits for one cache miss after the other. The loads of a short loop are independent, so the
  * CPU overlaps them.
  */
+import { Kind } from '../../../platform/op.ts';
 import { tableHash } from '../../../platform/tables/table-hash.ts';
 import { type BatchBytes, RecordBits, RecordField } from '../../channel/op-record.ts';
 import { ResponseFlag, type Round, TicketField } from '../responses/round.ts';
@@ -19,6 +20,8 @@ const SEARCHES = 64;
 const slots = new Int32Array(SEARCHES + 2);
 const values = new Int32Array(SEARCHES + 2);
 const isStub = new Uint8Array(SEARCHES + 2);
+/** The slots of the acquires, which will probably add a row. */
+const acquiring = new Int32Array(SEARCHES);
 /** The result of each step, which the next one uses: a table, its home cell, and a row. */
 const found = new Int32Array(SEARCHES + 2);
 /** Unused loads would be optimized away. */
@@ -27,12 +30,15 @@ const loaded = new Int32Array(SEARCHES + 2);
 /** Prefetches for the records from `from` on. Returns the offset of the first record that it left out. */
 export function prefetch(served: ServedSlots, { view, length }: BatchBytes, from: number): number {
   let count = 0;
+  let acquires = 0;
   let at = from;
   for (; at < length && count < SEARCHES; at += view.getUint16(at + SIZE, true)) {
     const slot = view.getUint16(at + SLOT, true);
     if (served.arenas[slot] === undefined) continue;
     setSearch(count++, slot, view.getInt32(at + HASH, true), 0);
-    if ((view.getUint8(at + KIND) & RecordBits.HAS_MORE) === 0) continue;
+    const kind = view.getUint8(at + KIND);
+    if ((kind & RecordBits.KIND_BITS) === Kind.acquire) acquiring[acquires++] = slot;
+    if ((kind & RecordBits.HAS_MORE) === 0) continue;
     const idLength = sessionLengthOf(view, at);
     if (idLength === 0) continue;
     setSearch(count++, slot, tableHash(view, sessionAt(view, at), idLength), 1);
@@ -40,11 +46,13 @@ export function prefetch(served: ServedSlots, { view, length }: BatchBytes, from
   }
   loadCells(served, count);
   loadRows(served, count);
+  loadFreeBlocks(served, acquires);
   return at;
 }
 
-/** Prefetches the rows that delivery reads, from ticket `from` on. Returns the first ticket that it left out. */
-export function prefetchTickets({ arenas }: ServedSlots, { words, count }: Round, from: number): number {
+/** Prefetches the rows and summaries that delivery reads, from ticket `from` on. Returns the first ticket that it left out. */
+export function prefetchTickets(served: ServedSlots, { words, count }: Round, from: number): number {
+  const { arenas } = served;
   let rows = 0;
   let ticket = from;
   for (; ticket < count && rows < SEARCHES; ticket++) {
@@ -53,7 +61,7 @@ export function prefetchTickets({ arenas }: ServedSlots, { words, count }: Round
     slots[rows] = words[at + TICKET_SLOT];
     found[rows++] = words[at + ROW];
   }
-  for (let i = 0; i < rows; i++) loaded[i] = arenas[slots[i]]!.prefetch(found[i]);
+  for (let i = 0; i < rows; i++) loaded[i] = arenas[slots[i]]!.prefetch(found[i]) ^ served.prefetch(slots[i]);
   return ticket;
 }
 
@@ -84,4 +92,10 @@ function loadRows({ arenas }: ServedSlots, count: number): void {
     if (row !== 0) rows++;
   }
   for (let i = 0; i < rows; i++) loaded[i] = arenas[slots[i]]!.prefetch(found[i]);
+}
+
+/** Each free block links to the next, so only the loads of different arenas overlap. */
+function loadFreeBlocks({ arenas }: ServedSlots, acquires: number): void {
+  for (let i = 0; i < acquires; i++) arenas[acquiring[i]]!.beginPrefetchFree();
+  for (let i = 0; i < acquires; i++) loaded[i] = arenas[acquiring[i]]!.prefetchFree();
 }
