@@ -218,7 +218,7 @@ export class FramesEngine {
   private send(block: number, step: number, intendedAt: number): void {
     if (step === Kind.acquire) this.freshTokens(block);
     if (step === Kind.acquire || step === RECOVER || this.position[block] === 0) this.rejected[block] = 0;
-    // Releases that find no claim would count towards a rate limit, and delay those that matter.
+    // Releases that find no claim would delay those that matter.
     if ((step === RECOVER || this.quiet) && this.shedIn(block) < this.ops)
       this.rejected[block] = this.shedIn(block);
     const count = this.opsOf(block);
