@@ -129,6 +129,8 @@ export const LIMITS = {
   // ---- overload (api/admission/overload/)
   /** Undecided ops of one worker, from which on frames wait. About 10 ms of its work. */
   backlogOpsMax: 8_192,
+  /** And their size: about one commit. Ops with much metadata would otherwise take dozens of commits to pass. */
+  backlogBytesMax: 1 * MiB,
   /** Ops that the main thread admits in one event-loop turn: about 3 ms. */
   turnOpsMax: 4_096,
   /** A shard or link that has not responded for this long is down, and its ops no longer count as a backlog. */

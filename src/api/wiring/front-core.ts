@@ -138,8 +138,8 @@ export class FrontCore {
       log,
     }));
     routing.forwardTo(peers);
-    const { added } = this.collector;
-    this.backlogs = new Backlogs({ workers, added, peers, routing, connections });
+    const { added, opBytes } = this.collector;
+    this.backlogs = new Backlogs({ workers, added, opBytes, peers, routing, connections });
     this.overload = this.createOverload();
     this.demand = new SlotDemand(layout.slots, (slots) => settings.follower.setWantedSlots(slots));
     routing.onRenewingSlots((slots) => workers?.setRenewingSlots(slots));

@@ -86,6 +86,16 @@ describe.each(Object.keys(SOCKETS))('on a %s socket', (protocol) => {
     expect(queued(rig)).toBe(0);
   });
 
+  test('a few large ops fill a worker too', async () => {
+    const rig = await busyRig({ backlogOpsMax: 1_000, backlogBytesMax: 1 });
+    const socket = await SOCKETS[protocol](rig);
+    socket.send({ id: 1, op: 'acquire', name: 'c' }, { id: 2, op: 'ping' });
+    expect(await socket.statuses(1)).toEqual({ 2: 200 });
+    expect(queued(rig)).toBe(1);
+    rig.worker.speak();
+    expect(await socket.statuses(1)).toEqual({ 1: 201 });
+  });
+
   test('upkeep passes the waiting requests, except those for its own lock', async () => {
     const rig = await busyRig();
     const socket = await SOCKETS[protocol](rig);

@@ -155,6 +155,7 @@ export class Process {
     this.backlogs = new Backlogs({
       workers: { progressOf: () => worker },
       added: worker?.added ?? [],
+      opBytes: [0],
       peers: { backlogs: this.linkBacklogs },
       routing: {
         map: { remote: (slot) => ({ process: String(slot) }) as TermInfo },

@@ -19,6 +19,8 @@ export interface BacklogSources {
   readonly workers: Pick<SlotOwner, 'progressOf'> | undefined;
   /** By worker: the ops that it has been given. */
   readonly added: ArrayLike<number>;
+  /** By worker: their recent average size. */
+  readonly opBytes: ArrayLike<number>;
   readonly peers: { readonly backlogs: ReadonlyMap<string, Pick<LinkBacklog, 'fill' | 'state'>> };
   readonly routing: Pick<Routing, 'workerOf' | 'lacksOwner'> & { readonly map: Pick<OwnerMap, 'remote'> };
   readonly connections: { readonly open: number };
@@ -104,8 +106,9 @@ export class Backlogs {
   }
 
   private fillOf(worker: number): number {
-    const { added, workers } = this.sources;
-    return (added[worker] - (workers?.progressOf(worker)?.taken ?? 0)) / LIMITS.backlogOpsMax;
+    const { added, opBytes, workers } = this.sources;
+    const ops = added[worker] - (workers?.progressOf(worker)?.taken ?? 0);
+    return Math.max(ops / LIMITS.backlogOpsMax, (ops * opBytes[worker]) / LIMITS.backlogBytesMax);
   }
 
   private stateOf(worker: number): number {

@@ -18,6 +18,10 @@ export type WorkerGate = Pick<SlotOwner, 'send' | 'connectionClosed'>;
 export class Collector {
   /** By worker: the number of ops so far. */
   readonly added: Float64Array;
+  /** By worker: the average size of an op, over about the last LIMITS.backlogBytesMax. */
+  readonly opBytes: Float64Array;
+  /** By worker: the ops in the batches that were sealed. */
+  private readonly sealed: Float64Array;
   /** Undefined if there are no workers. */
   private readonly gate: WorkerGate | undefined;
   private readonly buffers: Buffers;
@@ -43,6 +47,8 @@ export class Collector {
     defer: (run: () => void) => void = setImmediate,
   ) {
     this.added = new Float64Array(workers);
+    this.opBytes = new Float64Array(workers);
+    this.sealed = new Float64Array(workers);
     this.gate = gate;
     this.buffers = buffers;
     this.defer = defer;
@@ -101,10 +107,20 @@ export class Collector {
   private seal(worker: number): void {
     const batch = this.open[worker];
     const buffer = batch.length > 0 ? (batch.bytes.buffer as ArrayBuffer) : new ArrayBuffer(0);
-    if (batch.length > 0) this.open[worker] = this.begin();
+    if (batch.length > 0) {
+      this.measure(worker, batch.length);
+      this.open[worker] = this.begin();
+    }
     this.inFlight[worker]++;
     this.reports[worker] = false;
     this.gate!.send(worker, buffer, batch.length, this.seen[worker], this.taken[worker]);
+  }
+
+  private measure(worker: number, batchBytes: number): void {
+    const opBytes = batchBytes / (this.added[worker] - this.sealed[worker]);
+    this.sealed[worker] = this.added[worker];
+    this.opBytes[worker] +=
+      (opBytes - this.opBytes[worker]) * Math.min(1, batchBytes / LIMITS.backlogBytesMax);
   }
 
   private begin(): BatchBytes {
