@@ -53,12 +53,12 @@ async function waitsOf(
   // Two workers report a lock if its slot has moved meanwhile.
   const byKey = new Map(responses.flatMap(({ locks }) => locks.map((lock) => [lock.key, lock] as const)));
   const found = [...byKey.values()]
-    .map((lock) => ({ lock, key: Buffer.from(lock.key, 'latin1'), longestMs: longestWaitMs(lock) }))
+    .map(({ key, ...lock }) => ({ lock, key: Buffer.from(key, 'latin1'), longestMs: longestWaitMs(lock) }))
     .filter(({ key }) => readable.shows(key))
     .sort((a, b) => b.longestMs - a.longestMs || Buffer.compare(a.key, b.key));
   const claims = found.flatMap(({ lock }) => [...lock.holders, ...lock.waiters]);
   const show = await identitiesOf(context, exchange, claims);
-  const locks = found.map(({ lock: { key: _, ...lock }, key }) => ({
+  const locks = found.map(({ lock, key }) => ({
     name: readable.nameOf(key).toString(),
     ...lock,
     holders: lock.holders.map(show),
