@@ -179,7 +179,9 @@ describe.skipIf(kafkaMissing || postgresMissing)('the archive of the audit trail
     await producer.send(batchOf(theirs));
     await arrives(50_005);
     const ask = async (...args: string[]): Promise<unknown> => {
-      const ran = await holdfast(['audit', ...args, '--json', '--postgres', url], folder.path);
+      const ran = await holdfast(['audit', ...args, '--json', '--postgres'], folder.path, {
+        HOLDFAST_POSTGRES: url,
+      });
       expect(ran).toMatchObject({ code: 0, stderr: '' });
       return JSON.parse(ran.stdout);
     };

@@ -99,6 +99,7 @@ tests:
   - name: slots without an owner
     interval: 10s
     input_series:
+      - { series: 'holdfast_slots{job="holdfast", instance="p0"}', values: '4096x60' }
       - { series: 'holdfast_slots_owned{job="holdfast", instance="p0", shard="s0"}', values: '0x60' }
       - { series: 'holdfast_slots_owned{job="holdfast", instance="p1", shard="s0"}', values: '0x60' }
       - { series: 'holdfast_slots_owned{job="holdfast", instance="p1", shard="s1"}', values: '2048x60' }

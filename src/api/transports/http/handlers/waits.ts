@@ -81,6 +81,6 @@ async function waitsOf(
   };
 }
 
-function longestWaitMs({ waiters }: WorkersLock): number {
+function longestWaitMs({ waiters }: Pick<WorkersLock, 'waiters'>): number {
   return Math.max(...waiters.map(({ waitedMs = 0 }) => waitedMs));
 }
