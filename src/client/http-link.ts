@@ -332,7 +332,7 @@ class HttpLink implements Link {
 
   /** Rejects unless Holdfast itself responds and accepts the key. */
   async #fetch(request: HttpRequest, signal: AbortSignal): Promise<[number, JsonResponse]> {
-    const { url } = this;
+    const { url, isCurrent: wasCurrent } = this;
     const { method, path, headers = {}, body, field } = request;
     if (request !== PING || !this.#lastKey) this.#lastKey = await currentKey(this.#apiKey);
     const content =
@@ -354,7 +354,8 @@ class HttpLink implements Link {
     if (!json || !(isSuccess || (isProblem(json) && status !== 401))) throw rejectionOf(url, status, text);
     this.#silence.reset();
     if (asksToMove) this.#respond(NO_REQUEST, MOVE, { queueLength: Infinity });
-    return [status, json];
+    // A balancer has both versions. The retry leaves out what the older one may have rejected.
+    return status === 400 && wasCurrent && !this.isCurrent ? [504, LOST] : [status, json];
   }
 
   #checkCluster(report: ClusterReport): void {
@@ -362,9 +363,6 @@ class HttpLink implements Link {
     if (!cluster) return;
     if (cluster !== (this.cluster ??= cluster))
       throw new UnavailableError(`${this.url} leads to cluster ${cluster} now`);
-    // The next link sends the open calls again, without what this server may have rejected.
-    if (this.isCurrent && !report.isCurrent)
-      throw new UnavailableError(`${this.url} leads to an older version now`);
     const mismatch = this.#isOpen && this.#events.reported(report);
     if (mismatch) throw mismatch;
     this.storage = report.storage;

@@ -68,6 +68,12 @@ async function passLockAround(clients: readonly Holdfast[]): Promise<void> {
   try {
     let lock = await clients[0].acquire('job', { ttlMs: 600_000 });
     for (const client of clients) {
+      // Only this version takes an owner in an adopt. Each of the two adopts begins with another version.
+      for (let i = 0; i < 2; i++) {
+        await client.get('job');
+        lock = await client.adopt(lock.detach());
+        await client.get('job');
+      }
       const waiting = client.acquire('job', { ttlMs: 600_000, waitMs: 120_000 });
       await until(async () => (await client.get('job')).queueLength === 1);
       expect((await client.list()).locks).toMatchObject([{ name: 'job' }]);
