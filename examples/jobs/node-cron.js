@@ -1,4 +1,5 @@
 // Sends an hourly report from one of several replicas. node-cron 4 logs the error of a run that fails.
+import { once } from 'node:events';
 import { Holdfast } from 'holdfast-client';
 import cron from 'node-cron';
 import { sendReport } from './report.js';
@@ -11,7 +12,6 @@ const task = cron.schedule(
 );
 
 // Ends a standby, and lets a running report finish.
-process.once('SIGTERM', async () => {
-  await task.stop();
-  await holdfast.close({ graceMs: 60_000 });
-});
+await once(process, 'SIGTERM');
+await task.stop();
+await holdfast.close({ graceMs: 60_000 });
