@@ -35,7 +35,7 @@ test.each(['/v1/waits', '/v1/top?by=held', '/v1/top?by=contention', '/v1/top/his
   async (path) => {
     expect((await call(rig, 'GET', path)).body.missing).toEqual([]);
     // The front may already know an owner that is still loading its slots.
-    const loading = await startRig({ layout: [slotsOf(0), slotsOf(1).subarray(1)] });
+    const loading = await startRig({ layout: [slotsOf(0), slotsOf(1).subarray(0, -1)] });
     onTestFinished(() => loading.stop());
     loading.announce(1, 'owned', slotsOf(1));
     expect((await call(loading, 'GET', path)).body.missing).toEqual(['slots']);
