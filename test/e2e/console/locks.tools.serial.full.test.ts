@@ -30,6 +30,23 @@ async function ownersOf(name: string): Promise<string[]> {
   return (await scene.http.get(name)).body.holders.map(({ owner }: { owner: string }) => owner);
 }
 
+// It comes first, because the ranking has only the oldest locks, and the other tests leave many.
+test('a lock in a session shows the owner of the session wherever its holder appears', async () => {
+  const session = await scene.http.call('POST', '/v1/sessions', { body: { ...LONG, owner: 'worker-7' } });
+  await acquire('bound', { sessionId: session.body.sessionId });
+  const page = await open('#/locks');
+  await page.getByRole('table', { name: 'Longest held' }).getByText('worker-7').waitFor();
+  await page.getByLabel('Owner is').fill('worker-7');
+  const found = page.getByRole('table', { name: '1 lock', exact: true });
+  await found.getByText('worker-7').waitFor();
+  await pressByKeyboard(found.getByRole('link', { name: 'bound' }));
+  await page.getByRole('table', { name: 'Holder' }).getByText('worker-7').waitFor();
+  await page.getByRole('button', { name: 'Release by force' }).click();
+  await page.getByRole('dialog').getByText('worker-7').waitFor();
+  await page.keyboard.press('Escape');
+  await page.locator('button:focus', { hasText: 'Release by force…' }).waitFor();
+});
+
 test('a forced release spares a holder that the dialog has not shown, and names the claim that had ended', async () => {
   const first = await acquire('pool', { ...SEMAPHORE, owner: 'first' });
   await acquire('pool', { ...SEMAPHORE, owner: 'second' });
@@ -124,22 +141,6 @@ test.for(['team/db', 'team?db', 'team 100%'])('a typed address opens the lock %s
   const page = await open(`#/lock/${name}`);
   expect(await page.getByRole('heading', { level: 1 }).textContent()).toBe(name);
   await page.getByRole('table', { name: 'Holder' }).getByText('the right one').waitFor();
-});
-
-test('a lock in a session shows the owner of the session wherever its holder appears', async () => {
-  const session = await scene.http.call('POST', '/v1/sessions', { body: { ...LONG, owner: 'worker-7' } });
-  await acquire('bound', { sessionId: session.body.sessionId });
-  const page = await open('#/locks');
-  await page.getByRole('table', { name: 'Longest held' }).getByText('worker-7').waitFor();
-  await page.getByLabel('Owner is').fill('worker-7');
-  const found = page.getByRole('table', { name: '1 lock', exact: true });
-  await found.getByText('worker-7').waitFor();
-  await pressByKeyboard(found.getByRole('link', { name: 'bound' }));
-  await page.getByRole('table', { name: 'Holder' }).getByText('worker-7').waitFor();
-  await page.getByRole('button', { name: 'Release by force' }).click();
-  await page.getByRole('dialog').getByText('worker-7').waitFor();
-  await page.keyboard.press('Escape');
-  await page.locator('button:focus', { hasText: 'Release by force…' }).waitFor();
 });
 
 test('a session is looked up without its id in a URL', async () => {
