@@ -1,7 +1,7 @@
 /** The Maven build of the Java client, its guide, and the applications that need a JVM of their own. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdir, readFile, writeFile } from 'node:fs/promises';
+import { cp, mkdir, readFile, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { delimiter, join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -161,6 +161,8 @@ describe.skipIf(javaMissing).concurrent('Java', () => {
     folder = await temporaryFolder();
     server = await startRestored(folder.path, ['--allow-host', 'locks.test']);
     await copyJavaSources(folder.path);
+    const cases = 'test/clients/default-owners.json';
+    await cp(join(ROOT, cases), join(folder.path, cases));
     const build = ['mvn', ...MAVEN_FLAGS, 'verify'];
     report = await run(folder.path, build, { HOLDFAST_TEST_URL: server.url });
     const modules = ['holdfast-shedlock', 'holdfast-spring-integration', 'holdfast-client'];
