@@ -70,7 +70,7 @@ export const waitedLock = z.object({
   holders: z
     .array(holder.extend({ ...held.shape, ...identity.shape }))
     .describe(`The oldest holders, at most ${LIMITS.waitersShownMax}`),
-  holderCount: z.int().min(0),
+  holderCount: z.int().min(0).describe('All holders, including those whose grant is still being stored'),
   waiters: z.array(waiter).describe(`In the order of the queue, at most ${LIMITS.waitersShownMax}`),
   queueLength: z.int().min(0).describe('All waiters, including standbys'),
   delayEndsInMs: durationMs.optional().describe('The remaining lock delay'),

@@ -58,6 +58,7 @@ function rowsOf(lock: WaitedLock): Row[] {
 function heldBy({ holders, holderCount, delayEndsInMs }: WaitedLock): string {
   if (holders.length > 0)
     return (showOwner(holders[0]) || NO_OWNER) + (holderCount > 1 ? ` and ${holderCount - 1} more` : '');
+  if (holderCount > 0) return '(changing hands)';
   return delayEndsInMs === undefined ? '(nobody)' : `(lock delay for ${showDuration(delayEndsInMs)} more)`;
 }
 

@@ -74,6 +74,7 @@ function WaitTable({ waits, ageMs }: { readonly waits: Waits; readonly ageMs: nu
 function WaitRow({ lock, ageMs }: { readonly lock: WaitedLock; readonly ageMs: number }) {
   const [first] = lock.waiters;
   const holder = lock.holders.at(0);
+  const unnamed = lock.holderCount > 0 ? 'changing hands' : 'nobody';
   return (
     <tr>
       <th scope="row">
@@ -87,7 +88,7 @@ function WaitRow({ lock, ageMs }: { readonly lock: WaitedLock; readonly ageMs: n
         <LockLink name={lock.name} />
       </td>
       <td>
-        {holder ? <Owner {...holder} /> : <span class="quiet">nobody</span>}
+        {holder ? <Owner {...holder} /> : <span class="quiet">{unnamed}</span>}
         <Principal name={holder?.principal} />
         {lock.holderCount > 1 && <span class="quiet"> and {counted(lock.holderCount - 1, 'other')}</span>}
         {lock.delayEndsInMs !== undefined && <span class="quiet"> (lock delay)</span>}

@@ -1,8 +1,8 @@
-/** Commands that read over HTTP, against a server that can't serve them. */
+/** Commands that read over HTTP, against a server with given responses. */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { blocked } from '../../../src/cli/client/blocked.ts';
 import { get } from '../../../src/cli/client/states.ts';
 
@@ -38,4 +38,14 @@ it('blocked says that a server without its route is too old', async () => {
     code: 'server_too_old',
     message: expect.stringContaining('0.13.0'),
   });
+});
+
+it('blocked does not call a busy lock free while its next grant is being stored', async () => {
+  const waiters = [{ owner: 'next', mode: 'exclusive', waitedMs: 2_000 }];
+  const locks = [{ name: 'hot', holders: [], holderCount: 1, waiters, queueLength: 1 }];
+  const url = await serve([200, { locks, cycles: [], truncated: false, missing: [] }]);
+  const write = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
+  onTestFinished(() => write.mockRestore());
+  await blocked(undefined, { url });
+  expect(write.mock.calls.map(([text]) => text).join('')).toContain('hot\t(changing hands)');
 });

@@ -203,6 +203,18 @@ test('a time that is only a lower bound says so', async () => {
   await page.getByRole('table', { name: 'Queue' }).getByText('at least').waitFor();
 });
 
+test('a busy lock whose next grant is being stored is not shown as free', async () => {
+  const page = await open('#/locks');
+  const waiters = [{ owner: 'next', mode: 'exclusive', waitedMs: 2_000 }];
+  const locks = [{ name: 'hot', holders: [], holderCount: 1, waiters, queueLength: 1 }];
+  const json = { locks, cycles: [], truncated: false, missing: [] };
+  await page.route('**/v1/waits?*', (route) => route.fulfill({ json }));
+  await page
+    .getByRole('table', { name: 'Longest waits' })
+    .getByText('changing hands', { exact: true })
+    .waitFor();
+});
+
 test('while the server is frozen, every table is marked with its age, and its times stand still', async () => {
   await acquire('stuck', { ...LONG, owner: 'holder' });
   await enqueue('stuck', { ...LONG, owner: 'waiter' });
