@@ -7,6 +7,9 @@ import { modelPoints, settingOf } from '../costs/scale/observe.ts';
 import type { Sample } from '../costs/scale/point.ts';
 import type { Result } from './parts.ts';
 
+/** The part `held` spreads its locks over this many etcd shards. */
+const HELD_SHARDS = 2;
+
 export interface AuditResults {
   readonly trail: Result<'trail'>;
   readonly publishers: Result<'publishers'>;
@@ -34,7 +37,7 @@ export function refit({ at, samples, cores }: Result<'model'>, audit: AuditResul
       Math.max(0, unexplainedUs(one, part) - unexplainedUs(plain, part));
     return { front: us('front'), lanes: us('lanes'), other: us('other'), etcd: us('etcd') };
   };
-  const [few, many] = [sample('100,000 held locks'), sample('1,000,000 held locks')];
+  const few = sample('100,000 held locks');
   const perLock = (bytes: number, locks: number): number => Math.max(0, bytes) / (locks - few.point.held!);
   const auditCosts = extra(sample('audit log'));
   // Only a real server also reads the events from the shards.
@@ -47,7 +50,7 @@ export function refit({ at, samples, cores }: Result<'model'>, audit: AuditResul
       ...{ locks: few.point.held!, processBytes: few.memory.holdfast, etcdBytes: few.memory.etcd },
       // A million locks are too few to stand out from the heaps.
       processBytesPerLock: perLock(held.bytes - few.memory.holdfast, held.held),
-      etcdBytesPerLock: perLock(many.memory.etcd - few.memory.etcd, many.point.held!),
+      etcdBytesPerLock: perLock(held.etcdBytes / HELD_SHARDS - few.memory.etcd, held.held / HELD_SHARDS),
     },
   };
 }

@@ -34,6 +34,9 @@ test('holdfast capacity uses the fit of the stored results', () => {
 test('the fitted memory explains that of ten million locks', () => {
   const { locks, processBytes, processBytesPerLock } = FITTED.memory;
   expect((processBytes + (held.held - locks) * processBytesPerLock) / held.bytes).toBeCloseTo(1, 1);
+  const { etcdBytes, etcdBytesPerLock } = FITTED.memory;
+  const shard = etcdBytes + (held.held / 2 - locks) * etcdBytesPerLock;
+  expect((2 * shard) / held.etcdBytes).toBeCloseTo(1, 1);
 });
 
 test('a refit recovers the costs of quotas, the audit trail and forwarding', () => {

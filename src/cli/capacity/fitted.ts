@@ -19,6 +19,6 @@ export const FITTED = {
     processBytes: 247476224,
     etcdBytes: 196476928,
     processBytesPerLock: 159.7,
-    etcdBytesPerLock: 94.26,
+    etcdBytesPerLock: 216.3,
   },
 };

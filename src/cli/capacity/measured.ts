@@ -13,7 +13,7 @@ export const SECURED_COSTS = withExtraCosts(COSTS, FITTED.securedCosts);
 
 export const AUDIT_COSTS: ExtraCosts = FITTED.auditCosts;
 
-/** Memory use with `locks` held locks and per additional lock, for names of 21 bytes. */
+/** Memory use with `locks` held locks and per additional lock, for names of 21 bytes and owners of 30. */
 export const MEMORY = FITTED.memory;
 
 /** The size of an audit event in Kafka, for names of 21 bytes. Each acquire and each release is one event. */
