@@ -81,6 +81,13 @@ export class Stage {
     return server;
   }
 
+  /** The metrics of all running servers. A gateway has none of locks or jobs. */
+  async metrics(): Promise<string> {
+    const running = this.servers.filter((server) => server.isRunning);
+    const texts = running.map(async ({ url }) => (await fetch(`${url}/metrics`)).text());
+    return (await Promise.all(texts)).join('');
+  }
+
   async close(): Promise<void> {
     await Promise.all(this.servers.map((server) => server.kill()));
     await Promise.all(this.clusters.map((cluster) => cluster.stop()));

@@ -54,7 +54,7 @@ export const jobs: Suite = (stage) => {
     };
     expect((await http.call('GET', jobPath(name))).body).toEqual({ name, firings: [record] });
     await until(async () => {
-      const metrics = await (await fetch(`${stage.server.url}/metrics`)).text();
+      const metrics = await stage.metrics();
       const [, seconds] = /^holdfast_job_running_seconds.*bericht ü"} (.*)$/m.exec(metrics)!;
       expect(Number(seconds)).toSatisfy((age: number) => age > 0 && age < 3_600);
     });
