@@ -190,13 +190,15 @@ describe.skipIf(!hasTools)('in a terminal', () => {
       const shell = inTerminal(newWorkspace(), `stty cols ${columns} rows 24; exec holdfast ${view}`, {
         LOCK,
       });
-      await shell.waitForOutput(/WAITING[^]*…[^]*\n\n$/);
+      await shell.waitForOutput(/(WAITING|OWNER)[^]*…[^]*\n\n$/);
       shell.process.stdin!.write(CTRL_C);
       await shell.exited;
       // oxlint-disable-next-line no-control-regex
       const lines = shell.stdout.replaceAll(/\u001b\[\d*[a-zA-Z]/g, '').split('\r\n');
       expect(Math.max(...lines.map(widthOf))).toBeLessThanOrEqual(columns);
-      if (!view.startsWith('watch')) expect(shell.stdout).toContain('-end');
+      // A name that the user typed may be left out.
+      if (!view.includes('$LOCK')) expect(shell.stdout).toContain('-end');
+      if (view.startsWith('get') && columns === 80) expect(shell.stdout).toContain('FENCING TOKEN');
     },
   );
 
