@@ -103,10 +103,12 @@ export class Workshop {
     await rm(output, { force: true });
     const cwd = join(this.folder, 'tree');
     // With a drawn seed, a property test could miss its mutation by chance.
-    const env = { ...process.env, HOLDFAST_TEST_SEED: undefined };
+    // The copy can't build dist/, and no test of a mutation starts the program.
+    const env = { ...process.env, HOLDFAST_TEST_SEED: undefined, HOLDFAST_TESTS_DIST_READY: 'true' };
     await once(spawn(execPath, command, { cwd, env, stdio: ['ignore', 'ignore', 'inherit'] }), 'exit');
     const report = JSON.parse(await readFile(output, 'utf8')) as TestReport;
     const tests = report.testResults.flatMap(({ assertionResults }) => assertionResults);
+    if (tests.length === 0) throw new Error(`no test of ${file} ran in the copy of the source tree`);
     const failed = tests.filter(({ status }) => status === 'failed').map(({ title }) => `"${title}"`);
     return { rules: failed, after: `${tests.length} tests of ${file}` };
   }
