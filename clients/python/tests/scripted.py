@@ -10,15 +10,13 @@ from collections.abc import Callable
 from concurrent.futures import Future
 from contextlib import suppress
 from queue import Queue
-from typing import Any, TypeVar
+from typing import Any
 
 from websockets.exceptions import ConnectionClosed
 from websockets.http11 import Request as Handshake
 from websockets.http11 import Response
 from websockets.sync.server import ServerConnection, serve
 from websockets.typing import Subprotocol
-
-T = TypeVar("T")
 
 # Ends a test that hangs. No test is meant to come near it.
 PATIENCE = 60
@@ -110,7 +108,7 @@ class Service:
         self.sockets.discard(socket)
 
 
-def in_background(work: Callable[[], T]) -> Future[T]:
+def in_background[T](work: Callable[[], T]) -> Future[T]:
     future: Future[T] = Future()
 
     def run() -> None:

@@ -2,7 +2,6 @@
 
 import asyncio
 import random
-import sys
 import threading
 import time
 from collections.abc import AsyncIterator, Iterator
@@ -86,9 +85,8 @@ def test_a_loss_cancels_an_async_block_and_not_the_task(service: Service) -> Non
     async def main() -> None:
         with pytest.raises(LockLostError, match="forced"):
             await work()
-        if sys.version_info >= (3, 11):
-            task = asyncio.current_task()
-            assert task is not None and task.cancelling() == 0
+        task = asyncio.current_task()
+        assert task is not None and task.cancelling() == 0
         await asyncio.sleep(0.01)
 
     # The client is not bound to one loop.

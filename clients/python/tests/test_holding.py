@@ -1,7 +1,6 @@
 """Changing a held lock, its longest and shortest hold, elections and derived names."""
 
 import asyncio
-import sys
 import time
 from contextlib import closing, suppress
 from dataclasses import dataclass
@@ -246,8 +245,6 @@ def test_a_loss_does_not_hide_a_signal_from_a_campaign(client: Holdfast, service
 
 @pytest.mark.parametrize("cleanup", ["is cancelled", "raises the loss"])
 def test_a_loss_does_not_hide_a_cancellation_from_a_campaign(service: Service, cleanup: str) -> None:
-    if cleanup == "raises the loss" and sys.version_info < (3, 11):
-        pytest.skip("Python 3.10 does not count cancellations")
     leaderships: list[AsyncLock] = []
 
     async def lead(leadership: AsyncLock) -> None:
@@ -329,14 +326,12 @@ def test_a_name_may_have_any_stable_text(client: Holdfast, service: Service) -> 
     assert service.next("acquire")["name"] == "Order(id=7, database=None)/<job at 0x10>"
 
 
-if sys.version_info >= (3, 14):
+def test_a_locked_function_may_have_deferred_annotations(client: Holdfast, service: Service) -> None:
+    class Cart:
+        id = 7
 
-    def test_a_locked_function_may_have_deferred_annotations(client: Holdfast, service: Service) -> None:
-        class Cart:
-            id = 7
+        @client.locked("cart/{self.id}")
+        def merge(self, other: Cart) -> None: ...
 
-            @client.locked("cart/{self.id}")
-            def merge(self, other: Cart) -> None: ...  # noqa: F821
-
-        Cart().merge(Cart())
-        assert service.next("release")["name"] == "cart/7"
+    Cart().merge(Cart())
+    assert service.next("release")["name"] == "cart/7"

@@ -1,8 +1,7 @@
 """Which values may be part of a derived name. It also runs on the oldest and the newest Python."""
 
-import sys
 from dataclasses import dataclass, field
-from datetime import date, datetime, timezone
+from datetime import UTC, date, datetime
 from decimal import Decimal
 from enum import Enum, Flag, IntEnum, IntFlag
 from ipaddress import ip_address
@@ -23,7 +22,7 @@ Right = Flag("Right", "READ WRITE")
 Bits = IntFlag("Bits", "ONE")
 
 
-class Region(str, Enum):
+class Region(str, Enum):  # noqa: UP042
     EU = "eu"
 
 
@@ -31,7 +30,7 @@ class Size(int, Enum):
     SMALL = 1
 
 
-class Choice(str, Enum):
+class Choice(str, Enum):  # noqa: UP042
     """Like StrEnum, and Django's TextChoices."""
 
     YES = "y"
@@ -91,7 +90,7 @@ def name_of(template: str, value: object) -> str:
         ("{v:.2f} {v!s}", Decimal("1.50"), "1.50 1.50"),
         ("{v}", UUID(int=1), "00000000-0000-0000-0000-000000000001"),
         ("{v:%Y-%m}", date(2027, 1, 2), "2027-01"),
-        ("{v}", datetime(2027, 1, 2, tzinfo=timezone.utc), "2027-01-02 00:00:00+00:00"),
+        ("{v}", datetime(2027, 1, 2, tzinfo=UTC), "2027-01-02 00:00:00+00:00"),
         ("{v} {v!r}", PurePosixPath("/a"), "/a PurePosixPath('/a')"),
         ("{v}", ip_address("127.0.0.1"), "127.0.0.1"),
         ("{v} {v!r}", Color.RED, "Color.RED <Color.RED: 1>"),
@@ -145,12 +144,7 @@ def test_sets_dicts_and_addresses_are_rejected_at_any_depth(value: object) -> No
 @pytest.mark.parametrize("value", [Region.EU, Size.SMALL, Level.LOW, Right.READ | Right.WRITE, Bits.ONE])
 def test_an_enum_keeps_its_name(value: Enum) -> None:
     assert name_of("{v!s} {v!r}", value) == f"{value!s} {value!r}"
-    if sys.version_info >= (3, 11) or not isinstance(value, Region | Size):
-        assert name_of("{v}", value) == format(value)
-        return
-    with pytest.raises(BadRequestError, match="value, which keeps the name"):
-        name_of("{v}", value)
-    assert name_of("{v.value}", value) == format(value)
+    assert name_of("{v}", value) == format(value)
 
 
 @pytest.mark.parametrize(

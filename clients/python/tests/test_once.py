@@ -1,7 +1,6 @@
 """Which outcome a firing reports. The suite in test/clients has the scenarios with real servers."""
 
 import asyncio
-import sys
 import threading
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import suppress
@@ -124,9 +123,6 @@ def test_work_that_catches_its_cancellation_has_failed(service: Service, cause: 
 
 
 def test_work_that_handles_the_error_of_a_task_group_has_succeeded(service: Service) -> None:
-    if sys.version_info < (3, 11):
-        pytest.skip("TaskGroup needs Python 3.11")
-
     async def fail() -> None:
         raise ConnectionError
 

@@ -96,7 +96,7 @@ class Acquires:
                 self._check_open(session)
                 session.acquires.add(call)
             response = await self.connection.ask(call)
-        except (HoldfastError, asyncio.CancelledError):
+        except HoldfastError, asyncio.CancelledError:
             if call.sends > 0:
                 self._abandon(call, session)
             raise

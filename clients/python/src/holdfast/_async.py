@@ -5,19 +5,17 @@ from __future__ import annotations
 import asyncio
 import inspect
 import math
-import sys
 from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Iterable, Iterator, Mapping
 from contextvars import ContextVar
 from functools import cached_property, partial, wraps
-from itertools import pairwise
-from typing import TYPE_CHECKING, Any, Literal, ParamSpec, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Literal, Self, Unpack, overload
 
 from . import _limits as limits
 from ._base import Acquirer, BaseClient, check_not_decorated, for_election, inherited_watch, nothing_to_undo
 from ._blocks import Blocks, Entry, Exit
 from ._claim import Claim
 from ._core import Core
-from ._errors import HoldfastError, LockHeldError, LockLostError, contexts_of
+from ._errors import HoldfastError, LockHeldError, LockLostError
 from ._held import BaseSession, EndFlag, Held, LossFlag, OneLock
 from ._loop import settle
 from ._mailbox import callers_mailbox
@@ -29,22 +27,13 @@ from ._values import Handle, LockState, state_of
 from ._watch import Watch
 from ._work import Returned, check_decorated, check_work
 
-if TYPE_CHECKING:
-    from typing_extensions import Self, Unpack
-
-P = ParamSpec("P")
-R = TypeVar("R")
-H = TypeVar("H", bound="_Awaiting")
-
 _LOSS = "The lock was lost"
 
 
 def _cancel_requests() -> int:
-    """How often the current task was cancelled. Python 3.10 does not count that."""
-    if sys.version_info >= (3, 11):
-        task = asyncio.current_task()
-        return task.cancelling() if task else 0
-    return 0
+    """How often the current task was cancelled."""
+    task = asyncio.current_task()
+    return task.cancelling() if task else 0
 
 
 async def _in_own_task(work: Awaitable[None]) -> None:
@@ -62,14 +51,6 @@ async def _in_own_task(work: Awaitable[None]) -> None:
     if cancellation is not None and (task.cancelled() or task.exception() is None):
         raise cancellation
     task.result()
-
-
-def _hides_cancellation(error: BaseException | None) -> bool:
-    """Whether a loss has cancelled a task that was cleaning up after another cancellation."""
-    return any(
-        newer.args == (_LOSS,) and isinstance(older, asyncio.CancelledError) and older.args != (_LOSS,)
-        for newer, older in pairwise(contexts_of(error))
-    )
 
 
 class _LostEvent(LossFlag, asyncio.Event):
@@ -121,14 +102,12 @@ class _Block:
         if self._running and self._running.task and not self._has_cancelled:
             self._has_cancelled = self._running.task.cancel(_LOSS)
 
-    def leave(self, error: BaseException | None) -> bool:
+    def leave(self) -> bool:
         """Returns whether the loss, and nothing else, has cancelled the task."""
         task, self._running = self._running.task if self._running else None, None
         if task is None or not self._has_cancelled:
             return False
-        if sys.version_info >= (3, 11):
-            return task.uncancel() <= self._earlier_requests
-        return not _hides_cancellation(error)
+        return task.uncancel() <= self._earlier_requests
 
 
 class _Awaiting(Held):
@@ -180,7 +159,7 @@ class _Awaiting(Held):
     async def __aexit__(self, _type: object, error: BaseException | None, _traceback: object) -> None:
         self._entry.has_failed = error is not None
         self._entry.is_left = True
-        if self._block.leave(error) and isinstance(error, asyncio.CancelledError):
+        if self._block.leave() and isinstance(error, asyncio.CancelledError):
             error = None
         failure = None
         try:
@@ -229,7 +208,7 @@ class AsyncLockGroup(_Awaiting):
         return f"<AsyncLockGroup {self._locks}>"
 
 
-async def _leave(
+async def _leave[H: _Awaiting](
     entry: Entry, context: Blocks[H], kind: object, error: BaseException | None, traceback: object
 ) -> None:
     entry.has_failed = error is not None
@@ -238,7 +217,7 @@ async def _leave(
         await held.__aexit__(kind, error, traceback)
 
 
-class AsyncLockContext(Blocks[H]):
+class AsyncLockContext[H: _Awaiting](Blocks[H]):
     """Holds a lock during an `async with` block, or during each call of the function that it decorates.
 
     Losing the lock cancels the block, which then raises `LockLostError`.
@@ -264,11 +243,11 @@ class AsyncLockContext(Blocks[H]):
     else:
         __aexit__ = Exit(_leave)
 
-    def __call__(self, function: Callable[P, Awaitable[R]]) -> Callable[P, Coroutine[Any, Any, R]]:
+    def __call__[**P, R](self, function: Callable[P, Awaitable[R]]) -> Callable[P, Coroutine[Any, Any, R]]:
         return _decorated(function, lambda *_args, **_kwargs: self)
 
 
-def _decorated(
+def _decorated[**P, R, H: _Awaiting](
     function: Callable[P, Awaitable[R]], context_for: Callable[..., AsyncLockContext[H]]
 ) -> Callable[P, Coroutine[Any, Any, R]]:
     check_decorated(function)
@@ -292,7 +271,7 @@ class _Locks(Acquirer):
         check_not_decorated(name)
         return AsyncLockContext(partial(self.acquire, name, **options), takes_entry=True)
 
-    def locked(
+    def locked[**P, R](
         self, name: Naming, **options: Unpack[LockOptions]
     ) -> Callable[[Callable[P, Awaitable[R]]], Callable[P, Coroutine[Any, Any, R]]]:
         """Returns a decorator that derives the name of the lock from the arguments of each call.
@@ -321,7 +300,7 @@ class _Locks(Acquirer):
         return self.lock(name, **for_election(options))
 
     @overload
-    async def campaign(
+    async def campaign[R](
         self,
         name: str,
         lead: Callable[[AsyncLock], Awaitable[R]],
@@ -331,7 +310,7 @@ class _Locks(Acquirer):
     ) -> R: ...
 
     @overload
-    async def campaign(
+    async def campaign[R](
         self,
         name: str,
         lead: Callable[[AsyncLock], Awaitable[R]],
@@ -340,7 +319,7 @@ class _Locks(Acquirer):
         **options: Unpack[LockOptions],
     ) -> R | None: ...
 
-    async def campaign(
+    async def campaign[R](
         self,
         name: str,
         lead: Callable[[AsyncLock], Awaitable[R]],
@@ -355,8 +334,7 @@ class _Locks(Acquirer):
         stop: an event that cancels the campaign. It sets the leader's `ended`, and the lock stays held until
             `lead` has returned. If there is no result of `lead`, the call returns None.
 
-        Cancelling the task ends the campaign too, even if the lock is lost meanwhile. On Python 3.10, `lead`
-        must let that cancellation pass.
+        Cancelling the task ends the campaign too, even if the lock is lost meanwhile.
         """
         check_work("lead", lead)
         options = with_stop(options, stop)
@@ -426,7 +404,7 @@ class AsyncHoldfast(_Locks, BaseClient):
         lock: AsyncLock = await self._adopt(AsyncLock, handle, max_hold).run_async()
         return lock
 
-    async def once(
+    async def once[R](
         self, name: str, key: str, work: Callable[[AsyncLock], Awaitable[R]], **options: Unpack[LockOptions]
     ) -> OnceResult[R]:
         """Calls `work` for the firing of a job that `key` names, unless a caller has done so successfully.
@@ -461,7 +439,7 @@ class AsyncHoldfast(_Locks, BaseClient):
         """Whether the fencing token holds the lock at this moment."""
         return bool((await self._verify(name, fencing_token).run_async())["current"])
 
-    async def watch(self, name: str, *, timeout: Seconds | None = None) -> AsyncGenerator[LockState, None]:
+    async def watch(self, name: str, *, timeout: Seconds | None = None) -> AsyncGenerator[LockState]:  # noqa: ASYNC109
         """Yields the state of a lock now and after each change. A slow reader gets only the newest.
 
         It outlasts any outage, unless it has a `timeout`: it then raises `UnavailableError` once the
@@ -478,7 +456,7 @@ class AsyncHoldfast(_Locks, BaseClient):
 
     async def list(
         self, prefix: str = "", *, owner: str | None = None, page_size: int = limits.PAGE_SIZE
-    ) -> AsyncGenerator[LockState, None]:
+    ) -> AsyncGenerator[LockState]:
         """Yields the held locks, and reads them page by page. The list is neither sorted nor a snapshot."""
         cursor = None
         while True:

@@ -283,7 +283,7 @@ def _tls_of(
         return ssl.create_default_context() if needs_default else context
     if context is not None:
         raise BadRequestError("give ca_file or ssl_context, not both")
-    # It verifies the chain and the host name. The default context of Python 3.13 would also demand
+    # It verifies the chain and the host name. The default context would also demand
     # extensions that the certificates of many private authorities lack.
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     try:

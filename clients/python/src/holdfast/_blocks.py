@@ -15,11 +15,9 @@ import weakref
 from collections.abc import Callable
 from functools import partial
 from types import FrameType
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from ._direct_calls import DirectCalls
-
-H = TypeVar("H")
 
 
 class Entry:
@@ -42,7 +40,7 @@ class Entry:
 # The lookups that wait for their `__enter__`, by the frame that made them: the id of the context
 # manager (or of None), the entry, and a weak reference that removes the item if the lookup is dropped.
 _lookups: dict[tuple[int, int], tuple[int, Entry, Any]] = {}
-# Since Python 3.15, `ExitStack` looks up `__exit__` through these functions, on the object.
+# `ExitStack` looks up `__exit__` through these functions, on the object.
 _STACK_HELPERS = (("inspect", "_descriptor_get"), ("contextlib", "_lookup_special"))
 
 
@@ -58,7 +56,7 @@ class Exit:
 
     def __get__(self, context: object, _owner: object = None) -> Callable[..., Any]:
         entry = Entry()
-        # Up to Python 3.14, `ExitStack` asks the class.
+        # Some wrappers ask the class, and keep the function as a stack does.
         is_stack = context is None
         caller = inspect.currentframe()
         caller = caller and caller.f_back
@@ -74,7 +72,7 @@ class Exit:
         return leave
 
 
-class Blocks(Generic[H]):
+class Blocks[H]:
     """A context manager that several threads or tasks may be inside at once."""
 
     def __init__(self, acquire: Callable[..., Any], *, takes_entry: bool = False) -> None:

@@ -108,7 +108,7 @@ class Core:
                     claim.start()
                     return claim
             raise UnavailableError("The lock was adopted, but its TTL had passed when the response came")
-        except (HoldfastError, asyncio.CancelledError):
+        except HoldfastError, asyncio.CancelledError:
             # Nobody else knows the new token. If the exchange has not happened, the handle stays valid.
             if may_hold:
                 release = {"op": "release", "name": handle.name, "lockToken": token}

@@ -13,9 +13,6 @@ import os
 import threading
 from contextlib import AbstractContextManager
 from types import FrameType
-from typing import Generic, TypeVar
-
-E = TypeVar("E")
 
 _PROTOCOL_METHODS = frozenset({"__enter__", "__exit__", "__aenter__", "__aexit__"})
 
@@ -33,7 +30,7 @@ def _caller() -> tuple[FrameType | None, int]:
     return frame, frame.f_lasti if frame else 0
 
 
-class DirectCalls(Generic[E]):
+class DirectCalls[E]:
     def __init__(self) -> None:
         self._numbers = itertools.count()
         self._open: dict[int, E] = {}

@@ -10,15 +10,14 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from collections.abc import Callable, Coroutine, Generator, Iterable
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from . import _limits as limits
 
-T = TypeVar("T")
-Work = Callable[[], Coroutine[Any, Any, T]]
+type Work[T] = Callable[[], Coroutine[Any, Any, T]]
 
 
-class Pending(Generic[T]):
+class Pending[T]:
     """A value that comes later. One job can await it, before it has come."""
 
     done: Callable[[T], None] | None = None
@@ -34,7 +33,7 @@ class Pending(Generic[T]):
             self.done = None
 
 
-class Job(Generic[T]):
+class Job[T]:
     """`notify` is called when the work has ended. `undo` gets a result that the caller no longer wants."""
 
     __slots__ = ("_coroutine", "_notify", "_result", "_undo", "_work", "error")
@@ -118,7 +117,7 @@ async def run_all(works: Iterable[Work[None]], is_cancellable: bool = False) -> 
         raise errors[0]
 
 
-async def in_task(work: Work[T]) -> T:
+async def in_task[T](work: Work[T]) -> T:
     """Lets a job await work that uses asyncio."""
     task = asyncio.create_task(work())
     end: Pending[object] = Pending()

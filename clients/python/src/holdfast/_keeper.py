@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 import time
-from typing import Generic, Protocol, TypeVar
+from typing import Protocol
 
 from . import _limits as limits
 from ._connection import Connection
@@ -26,10 +26,7 @@ class Kept(Protocol):
     def tick(self) -> None: ...
 
 
-C = TypeVar("C", bound=Kept)
-
-
-class Keeper(Generic[C]):
+class Keeper[C: Kept]:
     def __init__(self, connection: Connection) -> None:
         self.connection = connection
         # By lock token or session id, like the schedules.

@@ -10,12 +10,10 @@ import time
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from ._errors import unavailable_error
 from ._threads import Starter, start_thread, unpatched
-
-T = TypeVar("T")
 
 # Unlike time.monotonic, these clocks count while the machine sleeps, and tests that freeze the
 # time leave them alone.
@@ -41,12 +39,12 @@ else:
         _EVENT_WRITE = unpatched("select", "POLLOUT")
 
 
-def settle(future: asyncio.Future[T], result: T) -> None:
+def settle[T](future: asyncio.Future[T], result: T) -> None:
     if not future.done():
         future.set_result(result)
 
 
-async def off_loop(start: Starter, function: Callable[[], T]) -> T:
+async def off_loop[T](start: Starter, function: Callable[[], T]) -> T:
     """Calls a blocking function."""
     loop = asyncio.get_running_loop()
     outcome: asyncio.Future[tuple[T] | Exception] = loop.create_future()

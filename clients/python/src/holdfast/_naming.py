@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import inspect
 import re
-import sys
+from annotationlib import Format
 from collections.abc import Callable
 from string import Formatter
 from typing import Any
@@ -55,12 +55,8 @@ def namer_of(naming: Naming, function: Callable[..., object]) -> Callable[..., s
 
 
 def _signature_of(function: Callable[..., object]) -> inspect.Signature:
-    if sys.version_info >= (3, 14):
-        from annotationlib import Format
-
-        # An annotation may name a class that does not exist yet, or only for the type checker.
-        return inspect.signature(function, annotation_format=Format.STRING)
-    return inspect.signature(function)
+    # An annotation may name a class that does not exist yet, or only for the type checker.
+    return inspect.signature(function, annotation_format=Format.STRING)
 
 
 def _check_template(template: str, signature: inspect.Signature) -> None:

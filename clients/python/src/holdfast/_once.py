@@ -9,7 +9,6 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import partial
-from typing import Generic, TypeVar
 
 from . import _limits as limits
 from ._base import BaseClient, Operation, Wrap, holding
@@ -24,11 +23,9 @@ from ._options import LockOptions, name_of, params_of, seconds_of, string_of
 from ._stop import Stop, StoppedError, checked_stop, is_stopped, until_stopped
 from ._work import Returned, check_work, is_generator
 
-R = TypeVar("R")
-
 
 @dataclass(frozen=True)
-class OnceResult(Generic[R]):
+class OnceResult[R]:
     """The result of `once`. It is true if this caller has run the work."""
 
     ran: bool
@@ -57,7 +54,7 @@ class _Latch:
         return self._was_set
 
 
-class Firing(Generic[R]):
+class Firing[R]:
     """The steps around the work, for both interfaces. Its coroutines run on the runtime's thread."""
 
     def __init__(

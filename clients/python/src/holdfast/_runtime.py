@@ -16,7 +16,7 @@ import traceback
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from functools import partial
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 from . import _limits as limits
 from . import _uwsgi
@@ -26,8 +26,6 @@ from ._log import Log
 from ._loop import Loop, now, settle
 from ._mailbox import NO_TOPIC, RuntimeMailbox, Topic, callers_mailbox
 from ._threads import new_waiter, start_thread, starter_for_user_code, unpatched
-
-T = TypeVar("T")
 
 # Not the module's generator: the program may have seeded it.
 jitter = random.Random()
@@ -74,7 +72,7 @@ class Runtime:
         task.add_done_callback(lambda _task: task.cancelled() or task.result())
         return task
 
-    def run(self, work: Work[T], undo: Callable[[T], object] | None = None, topic: Topic = NO_TOPIC) -> T:
+    def run[T](self, work: Work[T], undo: Callable[[T], object] | None = None, topic: Topic = NO_TOPIC) -> T:
         """Blocks until the work is done. If the caller is interrupted, `undo` gets any result."""
         # A finalizer may call at these times, and would wait forever.
         if sys.is_finalizing() or asyncio._get_running_loop() is self.loop:
@@ -94,7 +92,7 @@ class Runtime:
             self.post(job.abandon)
             raise
 
-    async def run_async(
+    async def run_async[T](
         self, work: Work[T], undo: Callable[[T], object] | None = None, topic: Topic = NO_TOPIC
     ) -> T:
         """Like `run`, for a caller on an event loop."""

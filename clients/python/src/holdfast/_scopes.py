@@ -14,20 +14,13 @@ import sys
 from dis import opname
 
 _IS_KNOWN = sys.implementation.name == "cpython" and sys.version_info[:2] <= (3, 15)
-_WITH = ("SETUP_WITH", "BEFORE_WITH", "BEFORE_ASYNC_WITH", "LOAD_SPECIAL")
+_WITH = "LOAD_SPECIAL"
 # Padding, and the instructions of an `await`.
 _SKIPPED = frozenset(
     {"CACHE", "EXTENDED_ARG", "NOP", "COPY", "GET_AWAITABLE", "LOAD_CONST", "SEND", "END_SEND"}
-    | {
-        "YIELD_FROM",
-        "YIELD_VALUE",
-        "RESUME",
-        "JUMP_BACKWARD_NO_INTERRUPT",
-        "PUSH_NULL",
-        "LOAD_COMMON_CONSTANT",
-    }
+    | {"YIELD_VALUE", "RESUME", "JUMP_BACKWARD_NO_INTERRUPT", "PUSH_NULL", "LOAD_COMMON_CONSTANT"}
 )
-# Since Python 3.14, the statement calls `__enter__` with an instruction of its own.
+# The statement calls `__enter__` with an instruction of its own.
 _SKIPPED_BACKWARDS = _SKIPPED | {"CALL"}
 
 
@@ -53,5 +46,5 @@ def _position_of_caller() -> tuple[bytes, int]:
 def _finds_with(code: bytes, offsets: range, skipped: frozenset[str]) -> bool:
     for at in offsets:
         if (op := opname[code[at]]) not in skipped:
-            return op in _WITH
+            return op == _WITH
     return False

@@ -8,10 +8,9 @@ from __future__ import annotations
 import dataclasses
 import logging
 import re
-import sys
 from collections import deque
 from collections.abc import Callable, Iterable, MappingView
-from datetime import date, datetime, time, timedelta, timezone
+from datetime import UTC, date, datetime, time, timedelta, timezone
 from decimal import Decimal
 from enum import Enum, Flag, IntEnum
 from functools import lru_cache
@@ -34,8 +33,6 @@ _ZONES = {type(None), timezone, ZoneInfo}
 _BASES: dict[type, Callable[[Any], str]] = {str: str.__str__, int: int.__repr__, UUID: UUID.__str__}
 # The other directives of strftime depend on the locale, the local time zone or the system.
 _NUMERIC_TIME = re.compile(r"(?:[^%]|%-?[YyGmdejHIMSfzuwUWVFTRD%])*")
-# Python 3.11 has changed the text of flags, and of enums with a second base class.
-_HAS_OLD_ENUMS = sys.version_info < (3, 11)
 _RENAMES = "If that changes the name, old and new processes don't exclude each other during the rollout"
 
 
@@ -49,15 +46,8 @@ def check_field(value: object, conversion: str | None) -> None:
         return
     kind = type(value).__name__
     text = repr(value) if conversion in ("r", "a") else str(value)
-    if isinstance(value, Enum) and _HAS_OLD_ENUMS and conversion is None and format(value) != text:
-        if type(value).__format__ is Enum.__format__:
-            raise BadRequestError(
-                f"the text of the enum {kind} changes with Python 3.11: for the name of a lock, "
-                "use an attribute: its .value, which keeps the name that it has on Python 3.10"
-            )
-        unknown: type | None = type(value)
-    elif isinstance(value, Enum) and text == f"{kind}.{value.name}":
-        unknown = type(value) if isinstance(value, IntEnum) else None
+    if isinstance(value, Enum) and text == f"{kind}.{value.name}":
+        unknown: type | None = type(value) if isinstance(value, IntEnum) else None
     else:
         unknown = _unknown_type_in(value, text, 0)
     if unknown is None:
@@ -84,7 +74,7 @@ def _check_spelling(value: object) -> None:
     elif isinstance(value, Decimal) and re.search(r"[Ee]|\.\d*0$", str(value)):
         usual, instead = re.sub(r"\.0*$|(\.\d*[1-9])0+$", r"\1", f"{value:f}"), "a format such as :.2f"
     elif isinstance(value, datetime) and value.utcoffset():
-        usual, instead = str(value.astimezone(timezone.utc)), "a time in UTC, a format such as :%F"
+        usual, instead = str(value.astimezone(UTC)), "a time in UTC, a format such as :%F"
     else:
         return
     reason = f"the {type(value).__name__} {value} equals {usual}, but would name another lock"

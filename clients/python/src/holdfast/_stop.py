@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 import asyncio
-from typing import Protocol, TypeVar, cast
+from typing import Protocol, cast
 
 from . import _limits as limits
 from ._errors import BadRequestError
 from ._job import Job, Work
 from ._options import LockOptions
-
-T = TypeVar("T")
 
 
 class Stop(Protocol):
@@ -38,7 +36,7 @@ def with_stop(options: LockOptions, stop: Stop | None) -> LockOptions:
     return options if stop is None else cast(LockOptions, {**options, "_stop": checked_stop(stop)})
 
 
-async def until_stopped(work: Work[T], stop: Stop, loop: asyncio.AbstractEventLoop) -> T:
+async def until_stopped[T](work: Work[T], stop: Stop, loop: asyncio.AbstractEventLoop) -> T:
     """For a job. Cancels the work once the event is set."""
     job = Job(work, undo=lambda _result: None)
     timer: asyncio.TimerHandle

@@ -7,7 +7,7 @@ import math
 import threading
 from collections.abc import Callable, Generator, Iterable, Iterator, Mapping
 from functools import cached_property, partial, wraps
-from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Self, Unpack, overload
 
 from . import _limits as limits
 from ._base import Acquirer, BaseClient, check_not_decorated, for_election, inherited_watch, nothing_to_undo
@@ -24,13 +24,6 @@ from ._threads import new_waiter
 from ._values import Handle, LockState, state_of
 from ._watch import Watch
 from ._work import Returned, check_decorated, check_work, finished
-
-if TYPE_CHECKING:
-    from typing_extensions import Self, Unpack
-
-P = ParamSpec("P")
-R = TypeVar("R")
-H = TypeVar("H", bound="_Blocking")
 
 
 class _LostEvent(LossFlag, threading.Event):
@@ -147,7 +140,7 @@ class LockGroup(_Blocking):
         return f"<LockGroup {self._locks}>"
 
 
-def _leave(
+def _leave[H: _Blocking](
     entry: Entry, context: Blocks[H], kind: object, error: BaseException | None, traceback: object
 ) -> None:
     entry.has_failed = error is not None
@@ -156,7 +149,7 @@ def _leave(
         held.__exit__(kind, error, traceback)
 
 
-class LockContext(Blocks[H]):
+class LockContext[H: _Blocking](Blocks[H]):
     """Holds a lock during a `with` block, or during each call of the function that it decorates.
 
     Leaving the block raises `LockLostError` if the lock was lost meanwhile.
@@ -191,11 +184,13 @@ class LockContext(Blocks[H]):
     else:
         __exit__ = Exit(_leave)
 
-    def __call__(self, function: Callable[P, R]) -> Callable[P, R]:
+    def __call__[**P, R](self, function: Callable[P, R]) -> Callable[P, R]:
         return _decorated(function, lambda *_args, **_kwargs: self)
 
 
-def _decorated(function: Callable[P, R], context_for: Callable[..., LockContext[H]]) -> Callable[P, R]:
+def _decorated[**P, R, H: _Blocking](
+    function: Callable[P, R], context_for: Callable[..., LockContext[H]]
+) -> Callable[P, R]:
     # The body of such a function would run after the release.
     if inspect.iscoroutinefunction(function):
         raise TypeError("use AsyncHoldfast to decorate an async function")
@@ -219,7 +214,7 @@ class _Locks(Acquirer):
         check_not_decorated(name)
         return LockContext(partial(self.acquire, name, **options), takes_entry=True)
 
-    def locked(
+    def locked[**P, R](
         self, name: Naming, **options: Unpack[LockOptions]
     ) -> Callable[[Callable[P, R]], Callable[P, R]]:
         """Returns a decorator that derives the name of the lock from the arguments of each call.
@@ -227,8 +222,7 @@ class _Locks(Acquirer):
         name: a template such as "order/{order.id}", or a function that gets the arguments.
 
         The name must be the same in every process. So a template raises `BadRequestError` for sets, dicts
-        with several items and default reprs, at any depth. It does so for a `(str, Enum)` on Python 3.10,
-        because 3.11 changes its text; "{region.value}" keeps the name of 3.10.
+        with several items and default reprs, at any depth.
 
         It also rejects a value that would not exclude an equal one: the float 42.0, Decimal("1.50"), or a
         datetime with an offset from UTC. Give it a format, such as "{amount:.2f}", or convert the time to
@@ -255,7 +249,7 @@ class _Locks(Acquirer):
         return self.lock(name, **for_election(options))
 
     @overload
-    def campaign(
+    def campaign[R](
         self,
         name: str,
         lead: Callable[[Lock], R],
@@ -265,7 +259,7 @@ class _Locks(Acquirer):
     ) -> R: ...
 
     @overload
-    def campaign(
+    def campaign[R](
         self,
         name: str,
         lead: Callable[[Lock], R],
@@ -274,7 +268,7 @@ class _Locks(Acquirer):
         **options: Unpack[LockOptions],
     ) -> R | None: ...
 
-    def campaign(
+    def campaign[R](
         self,
         name: str,
         lead: Callable[[Lock], R],
@@ -354,7 +348,7 @@ class Holdfast(_Locks, BaseClient):
         lock: Lock = self._adopt(Lock, handle, max_hold).run()
         return lock
 
-    def once(
+    def once[R](
         self,
         name: str,
         key: str,
@@ -393,7 +387,7 @@ class Holdfast(_Locks, BaseClient):
         """Whether the fencing token holds the lock at this moment."""
         return bool(self._verify(name, fencing_token).run()["current"])
 
-    def watch(self, name: str, *, timeout: Seconds | None = None) -> Generator[LockState, None, None]:
+    def watch(self, name: str, *, timeout: Seconds | None = None) -> Generator[LockState]:
         """Yields the state of a lock now and after each change. A slow reader gets only the newest.
 
         It outlasts any outage, unless it has a `timeout`: it then raises `UnavailableError` once the
@@ -410,7 +404,7 @@ class Holdfast(_Locks, BaseClient):
 
     def list(
         self, prefix: str = "", *, owner: str | None = None, page_size: int = limits.PAGE_SIZE
-    ) -> Generator[LockState, None, None]:
+    ) -> Generator[LockState]:
         """Yields the held locks, and reads them page by page. The list is neither sorted nor a snapshot."""
         cursor = None
         while True:

@@ -4,14 +4,11 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Callable
-from typing import Generic, TypeVar
 
 from ._errors import LockLostError, lost_error
 
-R = TypeVar("R")
 
-
-class Returned(Generic[R]):
+class Returned[R]:
     """Encloses the block of a lock, and adds what its work has returned to a `LockLostError`."""
 
     value: R
@@ -52,7 +49,7 @@ def check_decorated(function: Callable[..., object]) -> None:
         raise _decorated_generator()
 
 
-def finished(function: Callable[..., object], result: R) -> R:
+def finished[R](function: Callable[..., object], result: R) -> R:
     """Another decorator or a lambda may have hidden that a function is async, or a generator."""
     if inspect.iscoroutine(result):
         result.close()
