@@ -25,13 +25,13 @@ func (l *Lock) Renew(ctx context.Context, options ...AcquireOption) error {
 	if err != nil {
 		return err
 	}
-	if !reflect.DeepEqual(p, params{request: request{TTLMs: p.TTLMs, Metadata: p.Metadata}}) {
+	if !reflect.DeepEqual(p, params{TTLMs: p.TTLMs, Metadata: p.Metadata}) {
 		return badRequest("Renew takes only the options TTL and Metadata")
 	}
 	if l.session != nil {
 		return sessionBound("renewed alone")
 	}
-	c := &change{call: call{request: l.renewRequest(), giveUpAt: time.Now().Add(l.client.conn.timeout)}}
+	c := &change{request: l.renewRequest(), giveUpAt: time.Now().Add(l.client.conn.timeout)}
 	c.TTLMs, c.Metadata, c.isFinal = p.TTLMs, p.Metadata, l.isFiring
 	return l.client.await(ctx, func(finish func(*Error)) {
 		c.finish = finish

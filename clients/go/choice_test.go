@@ -13,7 +13,7 @@ import (
 var epoch = time.Now()
 
 func candidateOf(url string, after time.Duration, cluster string) candidate {
-	return candidate{link: &link{url: url, clusterReport: clusterReport{cluster: cluster}, openedAt: epoch.Add(after)}}
+	return candidate{link: &link{url: url, cluster: cluster, openedAt: epoch.Add(after)}}
 }
 
 func TestANewClientWaitsForAMajority(t *testing.T) {

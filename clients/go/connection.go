@@ -115,11 +115,9 @@ type connection struct {
 
 // spawn starts a goroutine that Close waits for.
 func (c *connection) spawn(run func()) {
-	c.goroutines.Add(1)
-	go func() {
-		defer c.goroutines.Done()
+	c.goroutines.Go(func() {
 		run()
-	}()
+	})
 }
 
 // after calls run with the mutex held, more punctually than a tick.

@@ -17,7 +17,7 @@ func TestAReleasePassesABacklogOfAcquires(t *testing.T) {
 
 	client.conn.mu.Lock()
 	for range unreadMax {
-		acquire := &call{request: request{Op: "acquire"}, giveUpAt: time.Now().Add(time.Hour), done: func(*message, *Error) {}}
+		acquire := &call{Op: "acquire", giveUpAt: time.Now().Add(time.Hour), done: func(*message, *Error) {}}
 		client.conn.submit(acquire, 0)
 	}
 	client.conn.mu.Unlock()

@@ -148,7 +148,7 @@ func (c *Client) callHTTP(ctx context.Context, k *httpCall) (*httpResult, error)
 // connect waits for a link, because the connection decides which cluster is the client's, and when to
 // give it up. Its failure does not matter: HTTP also works where WebSockets don't.
 func (c *Client) connect(ctx context.Context, limit time.Duration) {
-	k := &call{request: request{Op: "ping"}, giveUpAt: time.Now().Add(limit)}
+	k := &call{Op: "ping", giveUpAt: time.Now().Add(limit)}
 	_ = c.await(ctx, func(finish func(*Error)) {
 		k.done = func(*message, *Error) { finish(nil) }
 		c.conn.submit(k, 0)

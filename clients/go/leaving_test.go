@@ -33,7 +33,7 @@ func TestWhenASlowServerIsLeft(t *testing.T) {
 			conn, now := r.conn, time.Now()
 			conn.link.url, conn.linkedAt = conn.urls[0], now.Add(-time.Hour)
 			open := func(s sent) *call {
-				k := &call{request: request{Op: s.op}, done: func(*message, *Error) {}, sends: 1}
+				k := &call{Op: s.op, done: func(*message, *Error) {}, sends: 1}
 				k.sentAt, k.sentAtTick = now.Add(-s.ago*time.Second), -s.ago*time.Second
 				k.firstSentAt, k.giveUpAt, k.isInFlight = k.sentAt, k.sentAt.Add(s.span*time.Second), !s.isRejected
 				conn.register(k)

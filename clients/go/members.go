@@ -111,7 +111,7 @@ func (m *members) verifySuspects() {
 func (m *members) verify(l *Lock) {
 	m.openVerifies++
 	l.client.conn.submit(&call{
-		request:  request{Op: "verify", Name: l.name, LockToken: l.token},
+		Op: "verify", Name: l.name, LockToken: l.token,
 		giveUpAt: time.Now().Add(l.client.conn.timeout),
 		done: func(response *message, err *Error) {
 			if m.openVerifies--; err != nil || response.Code != "" {

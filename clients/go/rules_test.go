@@ -263,15 +263,13 @@ func TestCancellationsThatCrossGrantsLeaveNothingHeld(t *testing.T) {
 	mustLock(t, acquireLater(background, client)).Release(background)
 	var callers sync.WaitGroup
 	for i := range 500 {
-		callers.Add(1)
-		go func() {
-			defer callers.Done()
+		callers.Go(func() {
 			ctx, cancel := context.WithTimeout(background, time.Duration(i)*50*time.Microsecond)
 			defer cancel()
 			if lock, err := client.Acquire(ctx, "a"); err == nil {
 				lock.Release(background)
 			}
-		}()
+		})
 	}
 	callers.Wait()
 	mustLock(t, acquireLater(background, client)).Release(background)

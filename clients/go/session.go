@@ -28,7 +28,7 @@ func (c *Client) Session(ctx context.Context, options ...AcquireOption) (*Sessio
 		return nil, badRequest("a session can't have a MaxHold")
 	}
 	r := request{Op: "session.open", TTLMs: p.TTLMs, Owner: p.Owner, hasOwner: p.hasOwner}
-	claim, err := c.claim(ctx, &acquiring{call: call{request: r, giveUpAt: time.Now().Add(c.conn.timeout)}})
+	claim, err := c.claim(ctx, &acquiring{request: r, giveUpAt: time.Now().Add(c.conn.timeout)})
 	if err != nil {
 		return nil, err
 	}

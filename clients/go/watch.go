@@ -84,7 +84,7 @@ func (c *Client) startWatch(name string) *watch {
 	s, exists := c.subscriptions[name]
 	if !exists {
 		s = &subscription{client: c}
-		s.call = call{request: request{Op: "watch", Name: name}, giveUpAt: never, done: s.received}
+		s.call = call{Op: "watch", Name: name, giveUpAt: never, done: s.received}
 		c.subscriptions[name] = s
 	}
 	w.subscription, w.element = s, s.watches.PushBack(w)
@@ -92,7 +92,7 @@ func (c *Client) startWatch(name string) *watch {
 		c.conn.submit(&s.call, 0)
 	} else if s.hasState {
 		// The last event would not do: the expiry times in it are out of date.
-		w.firstRead = call{request: request{Op: "get", Name: name}, giveUpAt: never, done: w.read}
+		w.firstRead = call{Op: "get", Name: name, giveUpAt: never, done: w.read}
 		c.conn.submit(&w.firstRead, 0)
 	}
 	return w
