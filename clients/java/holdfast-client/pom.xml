@@ -13,9 +13,9 @@
 
   <dependencies>
     <dependency>
-      <groupId>com.fasterxml.jackson.core</groupId>
+      <groupId>tools.jackson.core</groupId>
       <artifactId>jackson-core</artifactId>
-      <version>2.21.9</version>
+      <version>3.3.0</version>
     </dependency>
     <dependency>
       <groupId>org.java-websocket</groupId>

@@ -20,7 +20,7 @@
     <dependency>
       <groupId>org.springframework.integration</groupId>
       <artifactId>spring-integration-core</artifactId>
-      <version>7.0.0</version>
+      <version>7.2.0</version>
     </dependency>
   </dependencies>
 </project>

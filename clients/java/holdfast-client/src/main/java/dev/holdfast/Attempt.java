@@ -66,11 +66,10 @@ final class Attempt {
       String key = settings.credentials().keyForHandshake(settings.patienceMs());
       List<InetAddress> found = Arrays.asList(InetAddress.getAllByName(endpoint.host()));
       Collections.rotate(found, -turn);
-      loop.post(
-          () -> {
-            addresses = found.iterator();
-            tryNext(key);
-          });
+      loop.post(() -> {
+        addresses = found.iterator();
+        tryNext(key);
+      });
     } catch (IOException | InterruptedException | RuntimeException e) {
       HoldfastException failure = failureOf(e);
       loop.post(() -> end(null, failure));

@@ -45,14 +45,14 @@ final class Campaign<T extends Held, E extends Exception> {
     var watch = new InterruptWatch(leadership::signalEnd);
     boolean wasLost;
     try {
-      var unused = stopped.thenRun(leadership::signalEnd);
+      var _ = stopped.thenRun(leadership::signalEnd);
       wasLost = lead(leadership);
     } finally {
       watch.stop();
       end(leadership);
     }
     if (wasLost && watch.wasInterrupted()) {
-      var unused = Thread.interrupted();
+      var _ = Thread.interrupted();
       throw new InterruptedException();
     }
     return wasLost;

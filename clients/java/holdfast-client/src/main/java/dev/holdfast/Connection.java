@@ -350,7 +350,7 @@ final class Connection implements Dialer.Listener {
 
   /** Takes the report in an HTTP response. */
   void reported(Endpoint endpoint, ClusterReport report) {
-    var unused = dialer.cluster.check(endpoint, report);
+    var _ = dialer.cluster.check(endpoint, report);
     checkCluster();
   }
 

@@ -314,10 +314,10 @@ public final class Holdfast implements AutoCloseable {
     /** On the client's own threads, a missing library would look like a silent server. */
     private static void requireJson() {
       try {
-        var unused = Json.write(Link.PING);
+        var _ = Json.write(Link.PING);
       } catch (LinkageError e) {
         throw new IllegalStateException(
-            "Holdfast needs com.fasterxml.jackson.core:jackson-core 2 on the class path: " + e, e);
+            "Holdfast needs tools.jackson.core:jackson-core 3 on the class path: " + e, e);
       }
     }
   }

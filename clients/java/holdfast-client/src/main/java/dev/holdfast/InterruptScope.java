@@ -18,7 +18,7 @@ public final class InterruptScope implements AutoCloseable {
 
   InterruptScope(CompletableFuture<?> trigger) {
     this.trigger = trigger;
-    var unused = trigger.thenRun(this::interrupt);
+    var _ = trigger.thenRun(this::interrupt);
   }
 
   /**
@@ -35,7 +35,7 @@ public final class InterruptScope implements AutoCloseable {
     }
     if (state.getAndSet(State.CLOSED) == State.INTERRUPTED
         && thread.equals(Thread.currentThread())) {
-      var unused = Thread.interrupted();
+      var _ = Thread.interrupted();
     }
     trigger.cancel(false);
   }

@@ -122,14 +122,13 @@ public final class Lease {
   public void expectRelease() {
     Thread current = Thread.currentThread();
     var outcome = new Outcome<Void>(connection.settings.giveUpAt());
-    connection.loop.post(
-        () -> {
-          holder = current;
-          if (unlocking == null && !isOver() && !connection.isClosed()) {
-            keeper.leases.add(this);
-          }
-          outcome.settle(null, null);
-        });
+    connection.loop.post(() -> {
+      holder = current;
+      if (unlocking == null && !isOver() && !connection.isClosed()) {
+        keeper.leases.add(this);
+      }
+      outcome.settle(null, null);
+    });
     try {
       // Once the JVM's shutdown has begun, it is too late to add the hook.
       outcome.await();

@@ -91,15 +91,14 @@ final class LossObservers {
 
   private void completeAll() {
     // Callbacks may block, so each future with dependents gets a thread.
-    entries.removeIf(
-        entry -> {
-          LossFuture future = entry.get();
-          if (future == null || !future.hasDependents()) {
-            return false;
-          }
-          Daemons.runDespiteFullHeap(future::completeIfLost);
-          return true;
-        });
+    entries.removeIf(entry -> {
+      LossFuture future = entry.get();
+      if (future == null || !future.hasDependents()) {
+        return false;
+      }
+      Daemons.runDespiteFullHeap(future::completeIfLost);
+      return true;
+    });
     for (Entry entry : entries) {
       LossFuture future = entry.get();
       if (future != null && future.hasDependents()) {

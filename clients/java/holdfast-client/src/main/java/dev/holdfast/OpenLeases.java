@@ -101,14 +101,13 @@ final class OpenLeases {
   private boolean isWorthWaiting(long giveUpAt) {
     Thread closer = Thread.currentThread();
     var outcome = new Outcome<Boolean>(giveUpAt);
-    loop.post(
-        () -> {
-          boolean isWaiting = now() < giveUpAt && (areInUse(closer) || hasUnlocks());
-          if (!isWaiting) {
-            warn("the JVM exits");
-          }
-          outcome.settle(isWaiting, null);
-        });
+    loop.post(() -> {
+      boolean isWaiting = now() < giveUpAt && (areInUse(closer) || hasUnlocks());
+      if (!isWaiting) {
+        warn("the JVM exits");
+      }
+      outcome.settle(isWaiting, null);
+    });
     return outcome.await();
   }
 }

@@ -68,7 +68,7 @@ final class Outcome<T> {
         }
         try {
           long untilMs = (leaveAt == Call.NEVER ? giveUpAt : leaveAt) - now();
-          var unused = done.await(untilMs, MILLISECONDS);
+          var _ = done.await(untilMs, MILLISECONDS);
         } catch (InterruptedException e) {
           wasInterrupted = true;
         }

@@ -78,12 +78,11 @@ public final class Watch implements AutoCloseable {
    */
   void restartCheck() {
     if (timeoutMs > 0) {
-      guard(
-          () -> {
-            stopCheck();
-            long pauseMs = timeoutMs / Limits.WATCH_CHECK_DIVISOR;
-            nextCheck = keeper.connection.loop.after(pauseMs, () -> guard(this::read));
-          });
+      guard(() -> {
+        stopCheck();
+        long pauseMs = timeoutMs / Limits.WATCH_CHECK_DIVISOR;
+        nextCheck = keeper.connection.loop.after(pauseMs, () -> guard(this::read));
+      });
     }
   }
 

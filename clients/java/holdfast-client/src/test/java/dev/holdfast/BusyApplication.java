@@ -68,12 +68,11 @@ public final class BusyApplication {
   private static CountDownLatch blockLog() {
     var logged = new CountDownLatch(1);
     LOGGER.setLevel(Level.ALL);
-    LOGGER.setFilter(
-        message -> {
-          logged.countDown();
-          NEVER.acquireUninterruptibly();
-          return false;
-        });
+    LOGGER.setFilter(message -> {
+      logged.countDown();
+      NEVER.acquireUninterruptibly();
+      return false;
+    });
     return logged;
   }
 }

@@ -16,22 +16,19 @@ class ElectionTest extends Scripted {
 
   /** The caller's result is whether its thread is left interrupted. */
   private Caller<Boolean> campaign(Leader<HeldLock, RuntimeException> leader) {
-    return call(
-        () -> {
-          client.lock("a").campaign(stop, leader);
-          return Thread.interrupted();
-        });
+    return call(() -> {
+      client.lock("a").campaign(stop, leader);
+      return Thread.interrupted();
+    });
   }
 
   @Test
   void aResignationRunsTheCallbacksBeforeTheRelease() throws Exception {
     var isHeldAtEnd = new CompletableFuture<Boolean>();
     var caller =
-        campaign(
-            leadership -> {
-              var unused =
-                  leadership.ended().thenRun(() -> isHeldAtEnd.complete(leadership.isHeld()));
-            });
+        campaign(leadership -> {
+          var _ = leadership.ended().thenRun(() -> isHeldAtEnd.complete(leadership.isHeld()));
+        });
     server.next("acquire").grant(HOUR_MS);
     server.next("release").respond(204);
     assertFalse(caller.result());
@@ -55,11 +52,10 @@ class ElectionTest extends Scripted {
     var elected = new CompletableFuture<HeldLock>();
     var endOfWork = new Semaphore(0);
     var caller =
-        campaign(
-            leadership -> {
-              elected.complete(leadership);
-              endOfWork.acquireUninterruptibly();
-            });
+        campaign(leadership -> {
+          elected.complete(leadership);
+          endOfWork.acquireUninterruptibly();
+        });
     server.next("acquire").grant(HOUR_MS);
     var ended = elected.get().ended();
     if (isInterrupt) {

@@ -78,14 +78,13 @@ class FailingThreadTest extends Scripted {
   @Test
   void aCallWhoseHandlerFailsEndsBeforeItsTimeout() throws Exception {
     var caller =
-        call(
-            () ->
-                client.connection.query(
-                    new Call("get", "a", "", HOUR_MS),
-                    response -> {
-                      runOutOfMemory();
-                      return response;
-                    }));
+        call(() ->
+            client.connection.query(
+                new Call("get", "a", "", HOUR_MS),
+                response -> {
+                  runOutOfMemory();
+                  return response;
+                }));
     server.next("get").respond(200);
     assertInstanceOf(UnavailableException.class, caller.error());
   }

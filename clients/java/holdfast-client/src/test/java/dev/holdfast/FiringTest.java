@@ -99,11 +99,10 @@ class FiringTest extends Scripted {
           leadership.ended().join();
         };
     var campaign =
-        call(
-            () -> {
-              client.lock("b").campaign(leader);
-              return true;
-            });
+        call(() -> {
+          client.lock("b").campaign(leader);
+          return true;
+        });
     server.next("acquire").grant(HOUR_MS);
     server.next("acquire").grant(HOUR_MS);
     confirm("succeeded");

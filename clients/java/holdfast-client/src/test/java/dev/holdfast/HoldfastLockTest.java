@@ -18,12 +18,11 @@ class HoldfastLockTest extends Scripted {
   /** Locks on the test's thread, and returns the request that was granted. */
   private ScriptedServer.Request enter(HoldfastLock which) throws Exception {
     var granting =
-        call(
-            () -> {
-              var acquire = server.next("acquire");
-              acquire.grant(HOUR_MS);
-              return acquire;
-            });
+        call(() -> {
+          var acquire = server.next("acquire");
+          acquire.grant(HOUR_MS);
+          return acquire;
+        });
     which.lock();
     return granting.result();
   }
@@ -77,13 +76,12 @@ class HoldfastLockTest extends Scripted {
   @Test
   void anInterruptEndsOnlyAnInterruptibleWait() throws Exception {
     var caller =
-        call(
-            () -> {
-              assertThrows(InterruptedException.class, lock::lockInterruptibly);
-              assertFalse(Thread.interrupted());
-              lock.lock();
-              return Thread.interrupted();
-            });
+        call(() -> {
+          assertThrows(InterruptedException.class, lock::lockInterruptibly);
+          assertFalse(Thread.interrupted());
+          lock.lock();
+          return Thread.interrupted();
+        });
     for (int i = 0; i < 2; i++) {
       var acquire = server.next("acquire");
       caller.thread().interrupt();

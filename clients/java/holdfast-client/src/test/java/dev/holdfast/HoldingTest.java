@@ -31,12 +31,11 @@ class HoldingTest extends Scripted {
   @ValueSource(booleans = {true, false})
   void theHoldersRenewalsDoNotHoldUpTheAutomaticOnes(boolean areRejected) throws Exception {
     var lock = hold(6_000);
-    run(
-        () -> {
-          while (lock.isHeld()) {
-            assertThrows(HoldfastException.class, () -> lock.renew(Map.of("step", 2)));
-          }
-        });
+    run(() -> {
+      while (lock.isHeld()) {
+        assertThrows(HoldfastException.class, () -> lock.renew(Map.of("step", 2)));
+      }
+    });
     var request = server.next("renew");
     for (; request.message().has("metadata"); request = server.next("renew")) {
       if (areRejected) {
@@ -82,11 +81,10 @@ class HoldingTest extends Scripted {
           }
         };
     var caller =
-        call(
-            () -> {
-              assertThrows(InterruptedException.class, () -> client.lock("a").campaign(leader));
-              return Thread.interrupted();
-            });
+        call(() -> {
+          assertThrows(InterruptedException.class, () -> client.lock("a").campaign(leader));
+          return Thread.interrupted();
+        });
     var acquire = server.next("acquire");
     acquire.grant(HOUR_MS);
     steps.acquire();
@@ -119,11 +117,10 @@ class HoldingTest extends Scripted {
   @Test
   void aGroupCampaignsAgainIfItLosesALockBeforeItLeads() throws Exception {
     var caller =
-        call(
-            () -> {
-              client.lockAll(List.of("a", "b")).campaign(Held::assertHeld);
-              return true;
-            });
+        call(() -> {
+          client.lockAll(List.of("a", "b")).campaign(Held::assertHeld);
+          return true;
+        });
     for (boolean isLost : new boolean[] {true, false}) {
       var first = server.next("acquire");
       first.grant(HOUR_MS);
@@ -147,9 +144,8 @@ class HoldingTest extends Scripted {
           Thread.sleep(HOUR_MS);
         };
     var caller =
-        call(
-            () ->
-                assertThrows(InterruptedException.class, () -> client.lock("a").campaign(leader)));
+        call(() ->
+            assertThrows(InterruptedException.class, () -> client.lock("a").campaign(leader)));
     var first = server.next("acquire");
     first.grant(HOUR_MS);
     leading.acquire();

@@ -40,26 +40,25 @@ class LeavingTest extends Scripted {
       throws Exception {
     Connection connection = client.connection;
     var task =
-        new FutureTask<>(
-            () -> {
-              var link = new Link(connection.loop, connection.settings.endpoints().get(0), null);
-              link.openedAt = EventLoop.now() - HOUR_MS;
-              var dialer = new Dialer(connection.loop, connection.settings, connection);
-              var leaving = new Leaving(dialer, connection.settings);
-              leaving.responded(link, sent(leaving, "renew", successTookS, 4000), "");
-              Call call = sent(leaving, op, 1400, 4000);
-              if (isRejected) {
-                call.isInFlight = false;
-                leaving.responded(link, call, "overloaded");
-              }
-              if (otherAgoS > 0) {
-                sent(leaving, "renew", otherAgoS, otherSpanS);
-              }
-              leaving.checkCalls(link, 1_400_000);
-              boolean isSearching = leaving.isSearching();
-              leaving.stop();
-              return isSearching;
-            });
+        new FutureTask<>(() -> {
+          var link = new Link(connection.loop, connection.settings.endpoints().get(0), null);
+          link.openedAt = EventLoop.now() - HOUR_MS;
+          var dialer = new Dialer(connection.loop, connection.settings, connection);
+          var leaving = new Leaving(dialer, connection.settings);
+          leaving.responded(link, sent(leaving, "renew", successTookS, 4000), "");
+          Call call = sent(leaving, op, 1400, 4000);
+          if (isRejected) {
+            call.isInFlight = false;
+            leaving.responded(link, call, "overloaded");
+          }
+          if (otherAgoS > 0) {
+            sent(leaving, "renew", otherAgoS, otherSpanS);
+          }
+          leaving.checkCalls(link, 1_400_000);
+          boolean isSearching = leaving.isSearching();
+          leaving.stop();
+          return isSearching;
+        });
     connection.loop.post(task);
     assertEquals(isLeft, task.get());
   }

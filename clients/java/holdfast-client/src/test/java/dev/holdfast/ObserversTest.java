@@ -45,7 +45,7 @@ class ObserversTest extends Scripted {
     var told = new CountDownLatch(3);
     var kept = lock.lost();
     var late = lock.lost();
-    var unused = lock.lost().thenRun(told::countDown);
+    var _ = lock.lost().thenRun(told::countDown);
     unused =
         CompletableFuture.anyOf(lock.lost(), new CompletableFuture<>()).thenRun(told::countDown);
     var polled = new WeakReference<>(lock.lost());
@@ -67,7 +67,7 @@ class ObserversTest extends Scripted {
   void manyCallbacksDoNotSlowDownTheNext() throws Exception {
     var lock = holdUntilLoss();
     for (int i = 0; i < 300_000; i++) {
-      var unused = lock.lost().thenRun(() -> {});
+      var _ = lock.lost().thenRun(() -> {});
     }
     run(lock::release);
     server.next("release").respond(204);

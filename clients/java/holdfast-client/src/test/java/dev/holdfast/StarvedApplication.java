@@ -25,7 +25,7 @@ public final class StarvedApplication {
       }
       // Together, these futures would not fit into the heap.
       for (int i = 0; i < 1_000_000; i++) {
-        var unused = lock.lost();
+        var _ = lock.lost();
       }
       System.out.println("held " + client.verify("starved", lock.fencingToken()));
       client.forceRelease("starved", "test");

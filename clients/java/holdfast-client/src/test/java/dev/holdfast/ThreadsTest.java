@@ -38,12 +38,11 @@ class ThreadsTest extends Scripted {
   @Test
   void anInterruptedGroupReleasesItsLockAndItsWait() throws Exception {
     var caller =
-        call(
-            () -> {
-              var error =
-                  assertThrows(HoldfastException.class, client.lockAll(List.of("b", "a"))::elect);
-              return error.code() + " " + Thread.interrupted();
-            });
+        call(() -> {
+          var error =
+              assertThrows(HoldfastException.class, client.lockAll(List.of("b", "a"))::elect);
+          return error.code() + " " + Thread.interrupted();
+        });
     var held = server.next("acquire");
     held.grant(HOUR_MS);
     var awaited = server.next("acquire");
@@ -61,12 +60,11 @@ class ThreadsTest extends Scripted {
   void anInterruptedThreadReleasesDespiteASecondInterrupt() throws Exception {
     var lock = hold(HOUR_MS);
     var caller =
-        call(
-            () -> {
-              Thread.currentThread().interrupt();
-              lock.release();
-              return Thread.interrupted();
-            });
+        call(() -> {
+          Thread.currentThread().interrupt();
+          lock.release();
+          return Thread.interrupted();
+        });
     var release = server.next("release");
     caller.thread().interrupt();
     assertThrows(TimeoutException.class, () -> caller.future().get(100, MILLISECONDS));
@@ -93,15 +91,14 @@ class ThreadsTest extends Scripted {
     var entered = new CountDownLatch(2);
     var unblock = new Semaphore(0);
     for (int i = 0; i < 2; i++) {
-      var unused =
+      var _ =
           caller
               .result()
               .lost()
-              .thenRun(
-                  () -> {
-                    entered.countDown();
-                    unblock.acquireUninterruptibly();
-                  });
+              .thenRun(() -> {
+                entered.countDown();
+                unblock.acquireUninterruptibly();
+              });
     }
     acquire.send(acquire.lossEvent());
     entered.await();
@@ -126,11 +123,10 @@ class ThreadsTest extends Scripted {
   @Test
   void closeLeavesTheLockOfAnotherThreadThatNeverChecksItsLock() throws Exception {
     var granting =
-        call(
-            () -> {
-              server.next("acquire").grant(HOUR_MS);
-              return null;
-            });
+        call(() -> {
+          server.next("acquire").grant(HOUR_MS);
+          return null;
+        });
     var lock = client.lock("a").acquire();
     granting.result();
     long startedAt = EventLoop.now();
@@ -157,7 +153,7 @@ class ThreadsTest extends Scripted {
       while (LockSupport.getBlocker(caller.thread()) == null) {
         Thread.sleep(5);
       }
-      long[] ids = {caller.thread().getId()};
+      long[] ids = {caller.thread().threadId()};
       assertEquals(
           0,
           ManagementFactory.getThreadMXBean()

@@ -35,20 +35,19 @@ public final class Daemons {
 
   /** Runs the task in the pool, and again for as long as it runs out of memory. */
   public static void runDespiteFullHeap(Runnable task) {
-    POOL.execute(
-        () -> {
-          for (boolean mustPause = false; ; mustPause = true) {
-            try {
-              if (mustPause) {
-                LockSupport.parkNanos(Limits.RECOVERY_PAUSE_MS * 1_000_000);
-              }
-              task.run();
-              return;
-            } catch (OutOfMemoryError e) {
-              // Logging would need memory too.
-            }
+    POOL.execute(() -> {
+      for (boolean mustPause = false; ; mustPause = true) {
+        try {
+          if (mustPause) {
+            LockSupport.parkNanos(Limits.RECOVERY_PAUSE_MS * 1_000_000);
           }
-        });
+          task.run();
+          return;
+        } catch (OutOfMemoryError e) {
+          // Logging would need memory too.
+        }
+      }
+    });
   }
 
   public static Thread newThread(String role, Runnable task) {

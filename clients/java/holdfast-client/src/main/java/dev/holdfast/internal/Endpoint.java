@@ -25,8 +25,7 @@ import javax.net.ssl.SSLSocketFactory;
 
 /**
  * A server's URL. The client speaks HTTP on plain sockets, because {@code java.net.http} completes
- * a handshake on the common pool, can't choose among a host's addresses, and can't be closed in
- * Java 17.
+ * a handshake on the common pool, and can't choose among a host's addresses.
  */
 public record Endpoint(boolean isSecure, String authority, String host, int port, String prefix) {
   // URI.getHost rejects underscores, which the names of containers often have.

@@ -1,9 +1,5 @@
 package dev.holdfast.internal;
 
-import com.fasterxml.jackson.core.JsonFactory;
-import com.fasterxml.jackson.core.JsonGenerator;
-import com.fasterxml.jackson.core.JsonParser;
-import com.fasterxml.jackson.core.JsonToken;
 import java.io.EOFException;
 import java.io.IOException;
 import java.io.StringWriter;
@@ -14,6 +10,13 @@ import java.util.Collections;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import tools.jackson.core.JacksonException;
+import tools.jackson.core.JsonGenerator;
+import tools.jackson.core.JsonParser;
+import tools.jackson.core.JsonToken;
+import tools.jackson.core.ObjectReadContext;
+import tools.jackson.core.ObjectWriteContext;
+import tools.jackson.core.json.JsonFactory;
 
 /** Converts between JSON and maps, lists, strings, numbers, booleans and null. */
 public final class Json {
@@ -22,21 +25,23 @@ public final class Json {
   private Json() {}
 
   public static Object read(String json) throws IOException {
-    try (JsonParser parser = FACTORY.createParser(json)) {
+    try (JsonParser parser = FACTORY.createParser(ObjectReadContext.empty(), json)) {
       Object value = readValue(parser, parser.nextToken());
       if (parser.nextToken() != null) {
         throw new IOException("there is more than one JSON value");
       }
       return value;
+    } catch (JacksonException e) {
+      throw new IOException(e.getMessage(), e);
     }
   }
 
   /** Throws {@link IllegalArgumentException} if the value contains another type. */
   public static String write(Object value) {
     var json = new StringWriter();
-    try (JsonGenerator generator = FACTORY.createGenerator(json)) {
+    try (JsonGenerator generator = FACTORY.createGenerator(ObjectWriteContext.empty(), json)) {
       writeValue(generator, value, 0);
-    } catch (IOException e) {
+    } catch (IOException | JacksonException e) {
       throw new IllegalArgumentException(e.getMessage(), e);
     }
     return json.toString();
@@ -49,7 +54,7 @@ public final class Json {
     return switch (token) {
       case START_OBJECT -> {
         Map<String, Object> fields = new LinkedHashMap<>();
-        for (String name; (name = parser.nextFieldName()) != null; ) {
+        for (String name; (name = parser.nextName()) != null; ) {
           fields.put(name, readValue(parser, parser.nextToken()));
         }
         yield Collections.unmodifiableMap(fields);
@@ -61,7 +66,7 @@ public final class Json {
         }
         yield Collections.unmodifiableList(items);
       }
-      case VALUE_STRING -> parser.getText();
+      case VALUE_STRING -> parser.getString();
       case VALUE_NUMBER_INT, VALUE_NUMBER_FLOAT -> parser.getNumberValue();
       case VALUE_TRUE, VALUE_FALSE -> parser.getBooleanValue();
       default -> null;
@@ -71,34 +76,31 @@ public final class Json {
   private static void writeValue(JsonGenerator out, Object value, int depth) throws IOException {
     if (depth > Limits.JSON_DEPTH_MAX) {
       throw new IOException("it is nested too deeply, or contains itself");
-    } else if (value instanceof String string) {
-      out.writeString(string);
-    } else if (value instanceof Long number) {
-      out.writeNumber(number);
-    } else if (value instanceof Number number) {
-      if (!Double.isFinite(number.doubleValue())) {
-        throw new IOException("JSON has no number " + number);
+    }
+    switch (value) {
+      case null -> out.writeNull();
+      case String string -> out.writeString(string);
+      case Boolean flag -> out.writeBoolean(flag);
+      case Long number -> out.writeNumber(number);
+      case Number number when !Double.isFinite(number.doubleValue()) ->
+          throw new IOException("JSON has no number " + number);
+      case Number number -> out.writeNumber(new BigDecimal(number.toString()));
+      case Map<?, ?> fields -> {
+        out.writeStartObject();
+        for (var field : fields.entrySet()) {
+          out.writeName(String.valueOf(field.getKey()));
+          writeValue(out, field.getValue(), depth + 1);
+        }
+        out.writeEndObject();
       }
-      out.writeNumber(new BigDecimal(number.toString()));
-    } else if (value instanceof Boolean flag) {
-      out.writeBoolean(flag);
-    } else if (value instanceof Map<?, ?> fields) {
-      out.writeStartObject();
-      for (var field : fields.entrySet()) {
-        out.writeFieldName(String.valueOf(field.getKey()));
-        writeValue(out, field.getValue(), depth + 1);
+      case Collection<?> items -> {
+        out.writeStartArray();
+        for (Object item : items) {
+          writeValue(out, item, depth + 1);
+        }
+        out.writeEndArray();
       }
-      out.writeEndObject();
-    } else if (value instanceof Collection<?> items) {
-      out.writeStartArray();
-      for (Object item : items) {
-        writeValue(out, item, depth + 1);
-      }
-      out.writeEndArray();
-    } else if (value == null) {
-      out.writeNull();
-    } else {
-      throw new IOException("JSON has no type for " + value.getClass().getName());
+      default -> throw new IOException("JSON has no type for " + value.getClass().getName());
     }
   }
 }

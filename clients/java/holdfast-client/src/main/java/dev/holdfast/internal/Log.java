@@ -30,8 +30,8 @@ public final class Log {
 
   /** Loads the classes that report an error. */
   public static void initialize() {
-    var unused = Daemons.POOL;
-    var unusedLevel = Level.ERROR;
+    var _ = Daemons.POOL;
+    var _ = Level.ERROR;
   }
 
   public static void write(Level level, String message) {
@@ -39,15 +39,14 @@ public final class Log {
   }
 
   public static void write(Level level, String message, Throwable thrown) {
-    WRITER.execute(
-        () -> {
-          Loggers.log(NAME, level, message, thrown);
-          long dropped = DROPPED.getAndSet(0);
-          if (dropped > 0) {
-            Loggers.log(
-                NAME, Level.WARNING, dropped + " messages were dropped: the log is too slow", null);
-          }
-        });
+    WRITER.execute(() -> {
+      Loggers.log(NAME, level, message, thrown);
+      long dropped = DROPPED.getAndSet(0);
+      if (dropped > 0) {
+        Loggers.log(
+            NAME, Level.WARNING, dropped + " messages were dropped: the log is too slow", null);
+      }
+    });
   }
 
   /** Waits a short time for earlier messages to be written. */

@@ -103,7 +103,6 @@ public final class WebSocket {
     };
   }
 
-  // Only the client's own platform threads get here, so the monitor pins no virtual thread.
   private synchronized void writeFrame(int opcode, byte[] payload) throws IOException {
     byte[] bytes = new byte[HEADER_BYTES + payload.length];
     var frame = ByteBuffer.wrap(bytes).put((byte) (FINAL | opcode));

@@ -13,12 +13,11 @@ class EventLoopTest {
     var loop = new EventLoop(error -> {});
     var timers = new ArrayList<String>();
     var seenByTask = new CompletableFuture<List<String>>();
-    loop.post(
-        () -> {
-          loop.after(0, () -> timers.add("first"));
-          loop.after(0, () -> timers.add("second"));
-          loop.post(() -> seenByTask.complete(List.copyOf(timers)));
-        });
+    loop.post(() -> {
+      loop.after(0, () -> timers.add("first"));
+      loop.after(0, () -> timers.add("second"));
+      loop.post(() -> seenByTask.complete(List.copyOf(timers)));
+    });
     assertEquals(List.of("first", "second"), seenByTask.join());
   }
 }

@@ -64,10 +64,8 @@ class ParsersTest {
   private byte[] chunked(String body) {
     var wire = new StringBuilder("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n");
     split(body)
-        .forEach(
-            part ->
-                wire.append(
-                    "%x;a=b\r\n%s\r\n".formatted(part.length, new String(part, ISO_8859_1))));
+        .forEach(part ->
+            wire.append("%x;a=b\r\n%s\r\n".formatted(part.length, new String(part, ISO_8859_1))));
     return (wire + "0\r\n\r\n").getBytes(ISO_8859_1);
   }
 

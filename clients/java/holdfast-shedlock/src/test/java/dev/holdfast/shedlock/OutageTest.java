@@ -85,11 +85,10 @@ class OutageTest {
   void anInterruptEndsTheRetriesAndTheUnlockStillArrives() throws Exception {
     var lock = lockBeforeOutage(HOUR, ZERO);
     var extending =
-        inBackground(
-            () -> {
-              Thread.currentThread().interrupt();
-              return lock.extend(HOUR, ZERO);
-            });
+        inBackground(() -> {
+          Thread.currentThread().interrupt();
+          return lock.extend(HOUR, ZERO);
+        });
     var error = assertThrows(ExecutionException.class, extending::get);
     assertInstanceOf(LockException.class, error.getCause());
     relay.setDown(false);

@@ -21,12 +21,11 @@ final class Relay implements AutoCloseable {
 
   Relay(String url) throws IOException {
     server = URI.create(url);
-    inBackground(
-        () -> {
-          while (true) {
-            forward(listener.accept());
-          }
-        });
+    inBackground(() -> {
+      while (true) {
+        forward(listener.accept());
+      }
+    });
   }
 
   String url() {

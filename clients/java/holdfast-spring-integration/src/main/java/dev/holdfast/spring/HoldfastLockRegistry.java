@@ -25,8 +25,7 @@ import org.springframework.integration.support.locks.RenewableLockRegistry;
  * throws ConcurrentModificationException.
  *
  * <p>A key with a default toString, an unsorted set or map and a Date are rejected, also inside a
- * collection or record. Java 17 and 18 also reject the few floats that later versions write with
- * other digits. A type that the registry can't judge gets one warning.
+ * collection or record. A type that the registry can't judge gets one warning.
  */
 public class HoldfastLockRegistry
     implements ExpirableLockRegistry<DistributedLock>, RenewableLockRegistry<DistributedLock> {

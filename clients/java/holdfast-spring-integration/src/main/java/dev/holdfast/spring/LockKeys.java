@@ -2,7 +2,6 @@ package dev.holdfast.spring;
 
 import static java.util.Objects.requireNonNull;
 
-import com.fasterxml.jackson.core.io.NumberOutput;
 import java.lang.System.Logger.Level;
 import java.lang.reflect.Method;
 import java.lang.reflect.RecordComponent;
@@ -47,8 +46,6 @@ final class LockKeys {
       map.values().forEach(this::check);
     } else if (part instanceof Optional<?> optional) {
       optional.ifPresent(this::check);
-    } else if (hasOldDigits(part, text)) {
-      throw rejection(part, "Java 19 and later write " + text + " with other digits");
     } else if (!isPlainValue(part)) {
       if (part instanceof Record) {
         checkComponents(part, text);
@@ -68,12 +65,6 @@ final class LockKeys {
         }
       }
     }
-  }
-
-  /** Jackson's fast writer has the algorithm of Java 19, which changed a few numbers' digits. */
-  private static boolean hasOldDigits(Object part, String text) {
-    return (part instanceof Double d && !text.equals(NumberOutput.toString(d, true)))
-        || (part instanceof Float f && !text.equals(NumberOutput.toString(f, true)));
   }
 
   private static boolean isPlainValue(Object part) {

@@ -52,19 +52,6 @@ class LockKeysTest {
   }
 
   @Test
-  void aNumberHasTheDigitsOfEveryVersionOrIsRejected() {
-    Map.of(Double.valueOf("2e23"), "2.0E23", Float.valueOf("123456789"), "1.2345679E8")
-        .forEach(
-            (number, text) -> {
-              if (Runtime.version().feature() < 19) {
-                assertThrows(IllegalArgumentException.class, () -> keys.textOf(number));
-              } else {
-                assertEquals(text, keys.textOf(number));
-              }
-            });
-  }
-
-  @Test
   void aTextThatDiffersBetweenJvmsIsRejected() {
     for (Object key :
         new Object[] {

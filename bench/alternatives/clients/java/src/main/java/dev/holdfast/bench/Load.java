@@ -17,11 +17,10 @@ public final class Load {
   private Load() {}
 
   public static void main(String[] args) throws InterruptedException {
-    Thread.setDefaultUncaughtExceptionHandler(
-        (thread, e) -> {
-          e.printStackTrace();
-          Runtime.getRuntime().halt(1);
-        });
+    Thread.setDefaultUncaughtExceptionHandler((thread, e) -> {
+      e.printStackTrace();
+      Runtime.getRuntime().halt(1);
+    });
     Function<String, Runnable> library =
         args[0].equals("holdfast")
             ? withHoldfast(args[1])

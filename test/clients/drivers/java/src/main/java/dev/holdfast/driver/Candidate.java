@@ -42,11 +42,10 @@ final class Candidate {
 
   private void campaign(LockRequest<?> request) {
     try {
-      request.campaign(
-          leadership -> {
-            next.complete(leadership);
-            endOfWork.acquireUninterruptibly();
-          });
+      request.campaign(leadership -> {
+        next.complete(leadership);
+        endOfWork.acquireUninterruptibly();
+      });
       next.complete(null);
     } catch (InterruptedException | RuntimeException e) {
       next.completeExceptionally(e);
