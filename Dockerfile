@@ -1,7 +1,7 @@
 # Build with `docker build -t holdfast .` or `podman build -t holdfast .`.
 # docs/operating/deploy.md explains how to run the image.
 
-FROM node:24-trixie-slim AS build
+FROM node:26-trixie-slim AS build
 WORKDIR /holdfast
 COPY . .
 # The context has no .git, so pass the output of `git rev-parse HEAD` for /v1/cluster and doctor to show.
@@ -25,6 +25,8 @@ LABEL org.opencontainers.image.title="Holdfast" \
     org.opencontainers.image.version="0.13.0" \
     org.opencontainers.image.licenses="Apache-2.0"
 COPY --from=build /usr/local/bin/node /usr/local/bin/node
+# Node needs this library, which Debian's image lacks.
+COPY --from=build /usr/lib/*-linux-gnu/libatomic.so.1* /usr/lib/
 COPY --from=build /holdfast/package.json /holdfast/package.json
 COPY --from=build /holdfast/deploy/container /holdfast/deploy/container
 COPY --from=build /holdfast/node_modules /holdfast/node_modules

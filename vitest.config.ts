@@ -34,7 +34,7 @@ function project(kind: Kind, options: Options): TestProjectInlineConfiguration {
       // Most tests spend much of their time waiting for timers, TTLs and leases.
       maxWorkers: 3,
       // One process transforms the modules for all workers, which wait for it. Later runs and stages reuse its work.
-      experimental: { fsModuleCache: true },
+      fsModuleCache: true,
       ...options,
       testTimeout,
       hookTimeout: testTimeout,

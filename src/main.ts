@@ -79,7 +79,6 @@ import type { ClusterRecord } from './storage/slots/records.ts';
 import { startKeeper } from './storage/keeper/start.ts';
 import type { Traces } from './platform/traces/traces.ts';
 import { VERSION } from './platform/version.ts';
-import { beginWarmUp, endWarmUp } from './platform/v8/warm-up.ts';
 import type { Log } from './platform/log.ts';
 import type { UpgradeGate } from './platform/upgrade-gate.ts';
 
@@ -426,7 +425,6 @@ async function start(parts: Parts): Promise<void> {
     parts.finalizer.start();
     await secrets.watch({ front, listener, shards: () => list.current });
     await core.ready();
-    beginWarmUp(systemClock);
     if (settings.role === 'owner' && settings.advertise !== undefined && list.isShared)
       void checkAdvertised(core.settings.transport.identity, core.settings.identity, log);
   } catch (error) {
@@ -539,7 +537,6 @@ async function stop(parts: Parts): Promise<void> {
 
 async function stopParts(parts: Parts): Promise<void> {
   const { core, front, listener, keeper, audit, traces } = parts;
-  endWarmUp();
   parts.secrets.watcher.stop();
   parts.memoryLimit.stop();
   await Promise.all([parts.finalizer.stop(), core.stopWorkers()]);

@@ -1,5 +1,5 @@
 /** Runs before each test file. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect } from 'vitest';
 import { TEST_SEED } from '../harness/seed.ts';
 import { parseTestFile } from './ci/file-name.ts';

@@ -25,7 +25,7 @@ export async function bundleLoadtest(root, target) {
     splitting: true,
     banner: { js: REQUIRE },
     platform: 'node',
-    target: 'node20',
+    target: 'node26',
     external: [...OPTIONAL, '@opentelemetry/api', 'ws'],
     minify: true,
     lineLimit: 160,

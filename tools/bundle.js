@@ -131,7 +131,7 @@ export async function bundleProgram(root, dist) {
       splitting: true,
       banner: { js: REQUIRE },
       platform: 'node',
-      target: 'node20',
+      target: 'node26',
       external: [...Object.keys(packages).filter((one) => !BUNDLED.includes(one)), ...OPTIONAL],
       // Its ES modules would be initialized lazily and shared with the tracing chunk, which inFunction rejects.
       alias: { '@opentelemetry/api': createRequire(import.meta.url).resolve('@opentelemetry/api') },

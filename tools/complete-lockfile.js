@@ -75,7 +75,7 @@ for (const [location, facts] of Object.entries(packages)) {
   }
 }
 for (const [location, facts] of Object.entries(packages)) {
-  const [, major] = /\/(?:uwebsockets-node|@uwsjs\/\w+-\w+-)(\d+)$/.exec(location) ?? [];
+  const [, major] = /\/@uwsjs\/\w+-\w+-(\d+)$/.exec(location) ?? [];
   if (major !== undefined) facts.engines ??= { node: `${major}.x` };
 }
 lock.packages = Object.fromEntries(Object.entries(packages).sort(([a], [b]) => (a < b ? -1 : 1)));

@@ -47,7 +47,7 @@ export async function inlineNodeTransport(root, client) {
     format: 'iife',
     globalName: 'inlined',
     platform: 'node',
-    target: 'node20',
+    target: 'node26',
     define: { 'process.env.WS_NO_BUFFER_UTIL': 'true', 'process.env.WS_NO_UTF_8_VALIDATE': 'true' },
     minifySyntax: true,
     minifyWhitespace: true,
@@ -56,7 +56,7 @@ export async function inlineNodeTransport(root, client) {
     plugins: [builtinsFromVariable(names)],
     logLevel: 'warning',
   });
-  // Node 22 has `getBuiltinModule` only since 22.3, and a script in `node:vm` may lack `import()`.
+  // A script in `node:vm` may lack `import()`, and a sandbox's `process` may lack `getBuiltinModule`.
   const builtins = [...names]
     .sort()
     .map((name) => `'${name}': process.getBuiltinModule?.('${name}') ?? (await import('${name}')).default,`);

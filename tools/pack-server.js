@@ -15,7 +15,7 @@ const root = fileURLToPath(new URL('..', import.meta.url));
 const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
 // The other scripts need the sources. `prepare` runs for `npm ci` in the unpacked server, and not in a dependency.
 const { start, up } = manifest.scripts;
-manifest.scripts = { prepare: 'node tools/prune-binaries.js', start, up };
+manifest.scripts = { start, up };
 
 const destination = resolve(process.argv[2] ?? root);
 const tarball = join(destination, `holdfast-${manifest.version}.tgz`);

@@ -14,7 +14,7 @@ export interface Runtime {
 let imageNode: Promise<string> | undefined;
 
 /**
- * By default, what the image ships: Node 24 with uWebSockets.js. The front end is then `uws`, so a server fails
+ * By default, what the image ships: Node 26 with uWebSockets.js. The front end is then `uws`, so a server fails
  * instead of falling back to node:http. `HOLDFAST_TEST_NODE` names another Node, on which the server chooses.
  */
 export async function serverRuntime(): Promise<Runtime> {

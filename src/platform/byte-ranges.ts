@@ -33,7 +33,7 @@ export function copyWords(from: DataView, at: number, length: number, to: DataVi
   // The last word may overlap the one before it.
   for (let i = 0; ; i = Math.min(i + 8, last)) {
     const word = from.getFloat64(at + i, true);
-    // Every other number keeps its bits. A BigInt would be several times slower on Node 20.
+    // Every other number keeps its bits. A BigInt may be allocated.
     if (Number.isNaN(word)) return copyEachByte(from, at, length, to, toAt);
     to.setFloat64(toAt + i, word, true);
     if (i === last) return toAt + length;

@@ -17,9 +17,8 @@ import { isSharedShard } from './engines.ts';
 import { formatMib } from './outage.ts';
 
 const MIB = 1024 ** 2;
-/** V8 reserves up to 512 MiB for the code of each thread. On newer versions of Node, that also counts as data. */
+/** V8 reserves up to 512 MiB for the code of each thread. That also counts as data. */
 const THREAD_ADDRESS_BYTES = 700 * MIB;
-const THREAD_DATA_BYTES = process.version.startsWith('v20.') ? 128 * MIB : THREAD_ADDRESS_BYTES;
 /** Node's own code, and the stacks and allocator arenas of its pools. */
 const BASE_ADDRESS_BYTES = 1_200 * MIB;
 /** V8 reserves this much for a WebAssembly memory, which Kafka's compression has. */
@@ -88,7 +87,7 @@ function needsOf({ workers, data, audit, kafka }: Settings, shards: readonly Sha
     {
       ...bytes('data size', 'ulimit -d, LimitDATA in systemd'),
       least: threads * 32 * MIB,
-      usual: threads * THREAD_DATA_BYTES,
+      usual: threads * THREAD_ADDRESS_BYTES,
     },
     {
       ...bytes('file size', 'ulimit -f, LimitFSIZE in systemd'),

@@ -2,7 +2,7 @@
  * Random claims pass the worker's encoders, on its fast and general paths, and then either the JSON socket's
  * hand-written encoder or the derived writer. Each response must have exactly the declared fields, in order.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, onTestFinished, test } from 'vitest';
 import type { ZodObject } from 'zod';
 import { LIMITS } from '../../src/platform/limits.ts';
@@ -73,7 +73,7 @@ test('every encoder writes the declared fields', async () => {
       if (id === lastId) return body;
     }
   };
-  for (const [i, drawn] of fc.sample(acquires, { seed: 1, numRuns: 40 }).entries()) {
+  for (const [i, drawn] of (await fc.sample(acquires, { seed: 1, numRuns: 40 })).entries()) {
     const name = `${i}${String(drawn.name)}`;
     const { lockToken, mode, limit, owner = '' } = drawn;
     const granted = await ask('acquire', { ...drawn, name });

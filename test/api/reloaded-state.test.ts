@@ -4,7 +4,7 @@
  *
  * HOLDFAST_RELOAD_RUNS sets the number of runs for each protocol, and HOLDFAST_RELOAD_SEED the seed.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, onTestFinished, test } from 'vitest';
 import { Authenticator } from '../../src/api/identity/auth.ts';
 import { checkKeysFile, makeKey } from '../../src/platform/config/access/keys.ts';
@@ -171,7 +171,7 @@ test.each(PROTOCOLS)('state from %s is the same after every kind of reload', asy
   const seen = new Set<string>();
   // A run is too slow to be shrunk, and the difference names the row.
   for (let run = 0; run < RUNS; run++) {
-    const stories = fc.sample(story, { numRuns: 40, seed: SEED + run });
+    const stories = await fc.sample(story, { numRuns: 40, seed: SEED + run });
     const ops = await opsOf(protocol, stories, run % 2 === 0);
     for (const [how, reload] of Object.entries(RELOADS)) {
       const { rig, a } = await workerWith(ops);

@@ -1,17 +1,10 @@
 /**
  * Names, owners and errors with characters beyond ASCII, over each protocol.
- * uWebSockets.js behaves as on Node 22 and later here: it sends strings as Latin-1,
- * which is not valid UTF-8.
+ * uWebSockets.js sends strings as Latin-1, which is not valid UTF-8.
  */
 import { Buffer } from 'node:buffer';
-import { once } from 'node:events';
-import type { HttpResponse, us_listen_socket, WebSocket as UwsSocket } from 'uWebSockets.js';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { WebSocket } from 'ws';
-import { loadUws } from '../../src/api/transports/listeners/load-uws.ts';
-import { UwsListener } from '../../src/api/transports/listeners/uws-listener.ts';
 import { Kind } from '../../src/platform/op.ts';
-import { newListener } from './rig/listener.ts';
 import { type Rig, startRig } from './rig/rig.ts';
 import { binaryResponses, Client, frameOf, jsonResponses } from './rig/sockets.ts';
 
@@ -22,53 +15,9 @@ const OWNERS = ['José Weiß', 'Łukasz 東京 🔒'];
 let rig: Rig;
 
 beforeAll(async () => {
-  const listener = newListener();
-  if (listener instanceof UwsListener) await sendStringsAsLatin1();
-  rig = await startRig({ listener, allowOrigins: ['*'] });
+  rig = await startRig({ allowOrigins: ['*'] });
 });
 afterAll(() => rig.stop());
-
-/**
- * All responses and sockets of a thread share their methods, so it is enough to patch
- * those of a separate server.
- */
-async function sendStringsAsLatin1(): Promise<void> {
-  const asLatin1 = (value: unknown): unknown =>
-    typeof value === 'string' && /^[\0-\xff]*$/.test(value) ? Buffer.from(value, 'latin1') : value;
-  const change = (object: HttpResponse | UwsSocket<unknown>, names: readonly string[]): void => {
-    const methods = Object.getPrototypeOf(object) as Record<string, (...values: unknown[]) => unknown>;
-    for (const name of names) {
-      const own = methods[name];
-      methods[name] = function (this: unknown, ...values: unknown[]) {
-        return own.apply(this, values.map(asLatin1));
-      };
-    }
-  };
-  const uws = loadUws();
-  const app = uws.App();
-  app.any('/*', (res) => {
-    change(res, ['writeStatus', 'writeHeader', 'end']);
-    res.end('ü');
-  });
-  const opened = new Promise<void>((resolve) => {
-    app.ws('/socket', {
-      open: (ws) => {
-        change(ws, ['send', 'end']);
-        resolve();
-      },
-    });
-  });
-  const listening = await new Promise<us_listen_socket | false>((resolve) => {
-    app.listen('127.0.0.1', 0, resolve);
-  });
-  const address = `127.0.0.1:${uws.us_socket_local_port(listening as us_listen_socket)}`;
-  const body = await (await fetch(`http://${address}/`)).arrayBuffer();
-  expect([...new Uint8Array(body)]).toEqual([0xfc]);
-  const client = new WebSocket(`ws://${address}/socket`);
-  await Promise.all([opened, once(client, 'open')]);
-  client.terminate();
-  app.close();
-}
 
 test.each(OWNERS)('over HTTP, owner %s', async (owner) => {
   const url = `${rig.url}/v1/locks/${encodeURIComponent(`http ${NAME} ${owner}`)}`;

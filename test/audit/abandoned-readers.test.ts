@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Backlog } from '../../src/audit/backlog.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
@@ -11,7 +11,7 @@ const IDS = ['gone', 'alive', 'own', KAFKA_READER];
 
 it('deletes the position of a log that has been gone for a day, through restarts and steps of the wall clock', async () => {
   const hour = fc.record({ stepDays: fc.constantFrom(0, 0, 40, -40), restarts: fc.boolean() });
-  const check = fc.asyncProperty(fc.array(hour, { minLength: 25, maxLength: 25 }), async (hours) => {
+  const check = fc.property(fc.array(hour, { minLength: 25, maxLength: 25 }), async (hours) => {
     const cluster = new TrailCluster(1);
     const [shard] = cluster.shards;
     const record = (id: string, revision: number): void =>

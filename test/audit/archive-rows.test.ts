@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it, vi } from 'vitest';
 import { readArchived } from '../../src/audit/archive/postgres/rows.ts';
 import { CopyingChain } from '../../harness/copying-chain.ts';
@@ -7,7 +7,7 @@ import { WALL } from './entries.ts';
 import { randomTrail } from './random-trail.ts';
 
 const chain = new CopyingChain({ cluster: '0123456789abcdef', secret: '00ff' }, new Map());
-const TEXTS = randomTrail(1, WALL).flatMap(([shard, entry]) => chain.add(shard, entry).map(textOf));
+const TEXTS = (await randomTrail(1, WALL)).flatMap(([shard, entry]) => chain.add(shard, entry).map(textOf));
 
 /** With a leading space, only `JSON.parse` can read it. */
 function parsed(text: string): object | undefined {
@@ -25,7 +25,7 @@ it('reads events without JSON.parse, unless they have escapes', ({ onTestFinishe
   expect(events).not.toContain(undefined);
 });
 
-it('reads a damaged event as JSON.parse does', () => {
+it('reads a damaged event as JSON.parse does', async () => {
   const insertion = fc.constantFrom(
     '',
     '"',
@@ -38,7 +38,7 @@ it('reads a damaged event as JSON.parse does', () => {
     ',"by":7',
     '9999999999',
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom(...TEXTS), fc.nat(), fc.nat(3), insertion, (whole, at, cut, inserted) => {
       const from = at % (whole.length + 1);
       const text = whole.slice(0, from) + inserted + whole.slice(from + cut);

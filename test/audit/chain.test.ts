@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { CopyingChain } from '../../harness/copying-chain.ts';
 import type { Head } from '../../src/audit/heads.ts';
@@ -18,8 +18,8 @@ function newChain(heads = new Map<number, Head>()): CopyingChain {
 }
 
 describe('a chain of events', () => {
-  it('is intact for any history, and yields the holders of the slot', () => {
-    fc.assert(
+  it('is intact for any history, and yields the holders of the slot', async () => {
+    await fc.assert(
       fc.property(richHistory(true), (history) => {
         const entries = new Entries();
         const chain = newChain();

@@ -1,5 +1,5 @@
 import { inflateRawSync } from 'node:zlib';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { Chain } from '../../src/audit/chain.ts';
 import { Field } from '../../src/audit/event-writer.ts';
@@ -33,14 +33,14 @@ function expectRoundTrip(lines: readonly Fields[]): void {
   expect(inflate(deflater.end()).toString('latin1')).toBe(['1 ', ...texts].join('\n'));
 }
 
-it('writes blocks that zlib inflates to the same lines', () => {
+it('writes blocks that zlib inflates to the same lines', async () => {
   const text = fc
     .tuple(fc.constantFrom('', ',"place":0,"lock":"', ',"ttlMs":30000'), fc.nat(300), fc.uint8Array())
     .map(([start, length, end]) => start + 'abcde'.repeat(60).slice(0, length) + String.fromCharCode(...end));
   const line = fc.uniqueArray(fc.tuple(fc.constantFrom(...Object.values(Field)), text), {
     selector: ([field]) => field,
   });
-  fc.assert(fc.property(fc.array(line), expectRoundTrip), { numRuns: 200 });
+  await fc.assert(fc.property(fc.array(line), expectRoundTrip), { numRuns: 200 });
 });
 
 it('encodes every length of a match, and distances up to and beyond the window', () => {
@@ -78,8 +78,8 @@ it('is used only while the log is busy, and shrinks regular events to less than 
   expect(quietAgain).toEqual(quiet);
 });
 
-it('stores the same lines as a quiet log, also when buckets overflow', () => {
-  const trail = randomTrail(1, WALL);
+it('stores the same lines as a quiet log, also when buckets overflow', async () => {
+  const trail = await randomTrail(1, WALL);
   const pending = new PendingEvents();
   const [quiet, , busy] = [0, 1, 2].map((now) => {
     for (let copy = 0; copy < 3; copy++) {

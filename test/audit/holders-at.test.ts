@@ -1,5 +1,5 @@
 /** `holdfast audit history --at` against a model that knows the truth, with parts of the trail missing. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { type Claim, holdersAt, type Trail } from '../../src/cli/client/holders-at.ts';
 import type { ShownEvent } from '../../src/protocol/responses.ts';
@@ -91,7 +91,7 @@ it('names only real holders, and all of them if it says that the list is complet
   });
   const source = fc.constantFrom('service', 'service without its shard', 'archive');
   await fc.assert(
-    fc.asyncProperty(steps, fc.nat(25), damage, source, async (script, when, lost, kind) => {
+    fc.property(steps, fc.nat(25), damage, source, async (script, when, lost, kind) => {
       const { events, states } = play(script);
       const at = when % states.length;
       const gapEnd = lost.gapAt + lost.gapLength;
@@ -117,7 +117,7 @@ it('names only real holders, and all of them if it says that the list is complet
 
 it('knows all holders if the trail has no gap and an event of the lock up to that time', async () => {
   await fc.assert(
-    fc.asyncProperty(steps, fc.nat(24), fc.nat(24), async (script, when, cut) => {
+    fc.property(steps, fc.nat(24), fc.nat(24), async (script, when, cut) => {
       const { events, states } = play(script);
       const at = 1 + (when % events.length);
       const expected = { tokens: tokensOf(states[at]), complete: true };
@@ -136,7 +136,7 @@ it('is right or says that it cannot tell if the clock was wrong for some events'
     days: fc.constantFrom(-40, -1, 1, 40),
   });
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       steps,
       fc.nat(24),
       wrong,

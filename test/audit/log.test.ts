@@ -4,7 +4,7 @@ import { mkdirSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { deflateRawSync } from 'node:zlib';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { open as openLmdb, type RootDatabase } from 'lmdb';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { Chain } from '../../src/audit/chain.ts';
@@ -114,7 +114,7 @@ describe('the audit log', () => {
       }
     }
 
-    function checkRanges(): void {
+    async function checkRanges(): Promise<void> {
       const all = [...log.eventsOfSlot(SLOT)].reverse();
       const second = fc.option(fc.integer({ min: -5, max: 155 }).map(timeAt), { nil: undefined });
       const check = fc.property(
@@ -133,7 +133,7 @@ describe('the audit log', () => {
           expect(readAll(isLock ? LOCK : { principal: 'ops' }, range).events).toEqual(expected);
         },
       );
-      fc.assert(check, { numRuns: 30 });
+      await fc.assert(check, { numRuns: 30 });
     }
 
     it('reads only the groups with the times of a query, also those of older versions once they are indexed', async () => {
@@ -142,16 +142,16 @@ describe('the audit log', () => {
           (range) => readAll(LOCK, range).pages,
         );
       expect(groupsRead()).toEqual([2, 3, 2]);
-      checkRanges();
+      await checkRanges();
       await editStored((db) => {
         for (const key of db.getKeys({ start: Buffer.from('t') })) db.removeSync(key);
       });
       expect(groupsRead()).toEqual([150, 150, 150]);
       expect(await log.indexOlderGroups(() => true)).toBe(false);
-      checkRanges();
+      await checkRanges();
       expect(await log.indexOlderGroups(() => false)).toBe(true);
       expect(groupsRead()).toEqual([2, 3, 2]);
-      checkRanges();
+      await checkRanges();
     });
 
     it('continues behind the last event of a page with other times, and deletes the index with the events', async () => {
@@ -222,7 +222,7 @@ describe('the audit log', () => {
       wallDays: fc.constantFrom(0, 0, 40, -40, 4_000, -4_000),
       restarts: fc.boolean(),
     });
-    const check = fc.asyncProperty(fc.array(step, { minLength: 6, maxLength: 12 }), async (steps) => {
+    const check = fc.property(fc.array(step, { minLength: 6, maxLength: 12 }), async (steps) => {
       await log.close();
       rmSync(folder, { recursive: true });
       [entries, deleted] = [new Entries(), []];

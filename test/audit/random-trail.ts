@@ -1,5 +1,5 @@
 /** Random trail entries with every kind of record and member, and with gaps, repeats and moves. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { ByteWriter } from '../../src/lock/journal/codec.ts';
 import { TRAIL_VERSION, TrailFlag, TrailKind, TrailMore, TrailWhy } from '../../src/lock/journal/trail.ts';
 import { Mode } from '../../src/platform/op.ts';
@@ -32,9 +32,12 @@ const record = fc.record({
 });
 type Fields = typeof record extends fc.Arbitrary<infer Value> ? Value : never;
 
-export function randomTrail(seed: number, fromMs: number): [shard: string, entry: Uint8Array][] {
+export async function randomTrail(
+  seed: number,
+  fromMs: number,
+): Promise<[shard: string, entry: Uint8Array][]> {
   const numbers = new Map<number, number>();
-  return fc.sample(fc.array(record), { seed, numRuns: 300 }).map((records, i) => {
+  return (await fc.sample(fc.array(record), { seed, numRuns: 300 })).map((records, i) => {
     const out = new ByteWriter(new Uint8Array(16_384), 0);
     out.u8(TRAIL_VERSION);
     for (const word of [fromMs + i, (fromMs + i) / 2 ** 32, 90_000]) out.u32(word);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { QUESTIONS, SCENARIOS } from '../../bench/runner/scenarios.ts';
 import { comparisonText, interleave, summarize } from '../../bench/runner/interleave.ts';
@@ -13,13 +13,13 @@ test.each([
   [[10, 2, 3, 1], 2.5],
 ])('the median of %j is %d', (values, expected) => expect(median(values)).toBe(expected));
 
-test('quantiles rise from the minimum to the maximum', () => {
+test('quantiles rise from the minimum to the maximum', async () => {
   const rises = fc.property(fc.array(fc.integer(), { minLength: 1 }), (values) => {
     const found = [0, 0.25, 0.5, 0.95, 1].map((share) => quantile(values, share));
     expect(found).toEqual(found.toSorted((a, b) => a - b));
     expect([found[0], found[4]]).toEqual([Math.min(...values), Math.max(...values)]);
   });
-  fc.assert(rises);
+  await fc.assert(rises);
 });
 
 test('the event loop runs between turns, so that signals are handled', async () => {

@@ -113,8 +113,7 @@ test.for<{ manager: Manager; node: 'own' | 'image'; linker?: string }>([
   { manager: 'pnpm', node: 'own' },
   { manager: 'Yarn 1', node: 'image' },
   { manager: 'Yarn 4', node: 'own', linker: 'node-modules' },
-  // Plug'n'Play is the default. Node 20 and the image's Node load different packages of uWebSockets.js.
-  { manager: 'Yarn 4', node: 'own' },
+  // Plug'n'Play is the default.
   { manager: 'Yarn 4', node: 'image' },
   { manager: 'Bun', node: 'own' },
 ])('the tarballs work with $manager, Node $node, linker $linker', async ({ manager, node, linker }) => {

@@ -6,7 +6,7 @@
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdir, readdir, writeFile } from 'node:fs/promises';
-import { delimiter, dirname, join, relative } from 'node:path';
+import { delimiter, join, relative } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { freePorts } from '../../src/cli/dev/servers/ports.ts';
@@ -14,7 +14,6 @@ import { VERSION } from '../../src/platform/version.ts';
 import { HttpClient } from '../e2e/http.ts';
 import { until } from '../../harness/patience.ts';
 import { ROOT, startHoldfast, temporaryFolder } from '../../harness/servers/holdfast.ts';
-import { provideNode } from '../../harness/servers/programs/node.ts';
 import { provideNpm } from '../../harness/servers/programs/npm.ts';
 import { makeRepository } from './repository.ts';
 
@@ -84,13 +83,11 @@ test('it has no tests or benchmarks, and its command, server, client and types w
   }
 });
 
-test.each([
-  { version: '9.2.0', node: 20, which: "Debian 13's" },
-  { version: '12.2.3', node: 24, which: 'the newest' },
-])("the README's commands work with npm $version, $which", async ({ version, node }) => {
+test("the README's commands work with the newest npm", async () => {
+  const version = '12.2.3';
   const cwd = join(folder.path, version);
   await makeRepository(cwd);
-  const paths = [await provideNpm(version), dirname(await provideNode(node)), process.env['PATH']];
+  const paths = [await provideNpm(version), process.env['PATH']];
   // The npm that runs this test names itself in npm_execpath.
   const env = { ...process.env, PATH: paths.join(delimiter), npm_execpath: undefined };
   const npm = async (...args: string[]): Promise<string> => (await run('npm', args, { cwd, env })).stdout;
@@ -109,8 +106,6 @@ test.each([
   await mkdir(unpacked);
   await run('tar', ['xzf', `holdfast-${VERSION}.tgz`, '-C', unpacked, '--strip-components', '1'], { cwd });
   await npm('ci', '--omit=dev', '--prefer-offline', '--prefix', unpacked);
-  const binaries = (await filesBelow(unpacked)).filter((path) => /uwebsockets-node20.*\.node$/.test(path));
-  expect(binaries).toHaveLength(node === 20 ? 1 : 0);
   const [port] = await freePorts(1);
   const server = spawn('npm', ['start', '--', `--port=${port}`], {
     cwd: unpacked,

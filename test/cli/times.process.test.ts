@@ -1,7 +1,7 @@
 /** Times on the command line, for an operator in New York and a server in Tokyo. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it, onTestFinished } from 'vitest';
 import { startHoldfast, temporaryFolder } from '../../harness/servers/holdfast.ts';
 import { parseTime } from '../../src/cli/times.ts';
@@ -10,8 +10,8 @@ import { holdfast } from './command.ts';
 
 const TZ = 'America/New_York';
 
-it('reads every exact form of a time as the same instant', () => {
-  fc.assert(
+it('reads every exact form of a time as the same instant', async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: 1e9, max: 4e9 }), fc.integer({ min: 0, max: 14 }), (seconds, hours) => {
       const date = new Date(1_000 * seconds);
       const east = new Date(1_000 * (seconds + 3_600 * hours)).toISOString().slice(0, 19);

@@ -1,5 +1,5 @@
 /** Tests the client's own codec against the server's. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { OpResponse } from '../../src/client/protocol/response.ts';
 import { processOwner } from '../../src/client/process-owner.ts';
@@ -101,8 +101,8 @@ function expectUnderstood(op: ServerOp, call: Call, isCurrent: boolean): void {
   if (call.op === Op.force) expect(op.argument).toBe(call.params.fencingToken);
 }
 
-test('the server decodes every request that the client encodes', () => {
-  fc.assert(
+test('the server decodes every request that the client encodes', async () => {
+  await fc.assert(
     fc.property(fc.array(call, { minLength: 1, maxLength: 12 }), fc.boolean(), (calls, isCurrent) => {
       const out = new Writer();
       for (const one of calls) {
@@ -198,8 +198,8 @@ function expectRead(got: OpResponse, sent: ServerResponse): void {
   }
 }
 
-test('the client decodes every response that the server encodes', () => {
-  fc.assert(
+test('the client decodes every response that the server encodes', async () => {
+  await fc.assert(
     fc.property(fc.array(serverResponse, { minLength: 1, maxLength: 12 }), (fields) => {
       const out = new ResponseBytes();
       const strings = {
@@ -222,8 +222,8 @@ test('the client decodes every response that the server encodes', () => {
   );
 });
 
-test('malformed responses always throw a RangeError', () => {
-  fc.assert(
+test('malformed responses always throw a RangeError', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ minLength: 1, maxLength: 60 }), (bytes) => {
       try {
         readResponses(bytes, new OpResponse(), () => {});

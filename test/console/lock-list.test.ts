@@ -1,5 +1,5 @@
 /** Tests the lock list's URL parameters, order and pages. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
   arrange,
@@ -37,14 +37,14 @@ test.each([
   expect(arrange(LOCKS, view(query)).map(({ name }) => name)).toEqual(names.split(' '));
 });
 
-test('every view survives being written to the URL', () => {
+test('every view survives being written to the URL', async () => {
   const value = fc.oneof(fc.string(), fc.constantFrom('true', '-held', 'left', '-name', 'shared', '7', '0'));
   const names = fc.constantFrom(...Object.keys(writeView(view(''))));
   const property = fc.property(fc.dictionary(names, value), (parameters) => {
     const read = readView(new URLSearchParams(parameters));
     expect(view(new URLSearchParams(writeView(read)).toString())).toEqual(read);
   });
-  fc.assert(property);
+  await fc.assert(property);
 });
 
 test('choosing a column goes to the first page, and choosing it again reverses the order', () => {

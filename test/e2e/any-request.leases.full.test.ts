@@ -1,6 +1,6 @@
 /** No request crashes the process or gets an unbounded response, and the OpenAPI document is accurate. */
 import { request } from 'node:http';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { LIMITS } from '../../src/platform/limits.ts';
 import { type HoldfastServer, startHoldfast } from '../../harness/servers/holdfast.ts';
@@ -193,18 +193,18 @@ describe.each(OPERATIONS)('$route', (operation) => {
 
   test('accepts what the document allows', async () => {
     const calls = callsOf(operation, false);
-    const property = fc.asyncProperty(calls, async (call) => {
+    const property = fc.property(calls, async (call) => {
       const reply = await expectDocumented(call);
       if (isAllowed(call)) expect(reply.status, reply.body.detail).not.toBe(400);
     });
     // Some routes allow so few of the random calls that a seed may draw none.
     const sampling = { seed: SEED, numRuns: operation.path === '/v1/ws' ? 0 : Math.ceil(numRuns / 3) };
-    const examples = fc.sample(fc.tuple(calls.filter(isAllowed)), sampling);
+    const examples = await fc.sample(fc.tuple(calls.filter(isAllowed)), sampling);
     await fc.assert(property, { seed: SEED, numRuns: numRuns + examples.length, examples });
   });
 
   test('responds to junk as the document says', async () => {
-    const property = fc.asyncProperty(
+    const property = fc.property(
       callsOf(operation, true),
       async (call) => void (await expectDocumented(call)),
     );

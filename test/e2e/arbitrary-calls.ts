@@ -1,5 +1,5 @@
 /** Generates HTTP requests from the OpenAPI document: valid requests, and requests with junk in any field. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Operation, Schema } from './api-document.ts';
 
 export interface Call {

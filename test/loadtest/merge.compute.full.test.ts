@@ -1,6 +1,6 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { type DriverResult, mergeLoads } from '../../loadtest/merge/loads.ts';
 import { latencyOf, newHistogram } from '../../loadtest/results/result.ts';
@@ -23,7 +23,7 @@ function merge(...texts: (string | Buffer)[]): DriverResult {
   return mergeLoads(paths);
 }
 
-test('the percentiles are those of all ops together', () => {
+test('the percentiles are those of all ops together', async () => {
   const recorded = (values: readonly number[]) => {
     const histogram = newHistogram();
     for (const value of values) histogram.recordValue(value);
@@ -37,7 +37,7 @@ test('the percentiles are those of all ops together', () => {
       offered: 1_000,
     });
   });
-  fc.assert(property, { numRuns: 10 });
+  await fc.assert(property, { numRuns: 10 });
 });
 
 test("it reads the pods' logs, also as PowerShell saves them", () => {

@@ -1,7 +1,7 @@
 /** The parts of a mix that have their own names. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Client } from '../../loadtest/clients/client.ts';
 import { Picker } from '../../loadtest/clients/picker.ts';
@@ -22,7 +22,7 @@ function read(workload: object, flags = '') {
   return optionsOf(readFlags([...flags.split(' ').filter(Boolean), '--workload', file]));
 }
 
-test("a private name has one client, and a part's shared names are the same in every process", () => {
+test("a private name has one client, and a part's shared names are the same in every process", async () => {
   const pool = fc.record(
     { names: fc.integer({ min: 1, max: 9 }), popularity: fc.constantFrom('own', 'uniform', { zipf: 1 }) },
     { requiredKeys: [] },
@@ -58,7 +58,7 @@ test("a private name has one client, and a part's shared names are the same in e
     }
     for (const [i, { names = 5 }] of pools.entries()) expect(shared[i].size).toBeLessThanOrEqual(names);
   });
-  fc.assert(property, { numRuns: 60, seed: 1 });
+  await fc.assert(property, { numRuns: 60, seed: 1 });
 });
 
 test.each<[object, string, object]>([

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { stretchesOf, type ProfileName } from '../../loadtest/schedule/profile.ts';
 import { Arrivals, opsUntil, secondsOf, type Stretch } from '../../loadtest/schedule/rate.ts';
@@ -18,8 +18,8 @@ function timesOf(all: readonly Stretch[], opsEach: number, startMs: number, phas
   return times;
 }
 
-test('the number of arrivals always equals the integral of the rate', () => {
-  fc.assert(
+test('the number of arrivals always equals the integral of the rate', async () => {
+  await fc.assert(
     fc.property(stretches, fc.integer({ min: 1, max: 7 }), phase, (all, opsEach, phase) => {
       const times = timesOf(all, opsEach, 1_000, phase);
       const wanted = (at: number): number => opsUntil(all, (at - 1_000) / 1000) / opsEach;
@@ -29,8 +29,8 @@ test('the number of arrivals always equals the integral of the rate', () => {
   );
 });
 
-test('arrival times increase and lie within the run', () => {
-  fc.assert(
+test('arrival times increase and lie within the run', async () => {
+  await fc.assert(
     fc.property(stretches, phase, (all, phase) => {
       const times = timesOf(all, 1, 0, phase);
       for (let i = 1; i < times.length; i++) expect(times[i]).toBeGreaterThan(times[i - 1]);

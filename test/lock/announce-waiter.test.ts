@@ -1,5 +1,5 @@
 /** The event `contended` for locks with many holders. The reference model covers those with few. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { ALWAYS_TOLD_HOLDERS_MAX } from '../../src/lock/queue.ts';
 import { REPEAT_AFTER_MS } from '../../src/lock/table/many-holders/holder-notices.ts';
@@ -73,14 +73,14 @@ it.each(['handOver', 'takeOver'] as const)('tells the holders that renew after %
   expect(lock.wait()).toEqual([3]);
 });
 
-it('tells every new listener of the next waiter, and nobody who has left', () => {
+it('tells every new listener of the next waiter, and nobody who has left', async () => {
   const step = fc.record({
     kind: fc.constantFrom('acquire', 'renew', 'release', 'wait'),
     reader: fc.integer({ min: 1, max: 40 }),
     origin: fc.integer({ min: 1, max: 60 }),
     ms: fc.nat(REPEAT_AFTER_MS),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(30), fc.array(step, { maxLength: 150, size: 'max' }), (count, steps) => {
       const lock = new Readers(count);
       // Keeps the writer waiting.

@@ -1,5 +1,5 @@
 /** Compares the rules of firings with a plain model, over random histories with takeovers and handovers. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Random } from '../../harness/random.ts';
 import { JobsRig } from './jobs-rig.ts';
@@ -162,10 +162,10 @@ class Comparison {
   }
 }
 
-test('firings follow the model', () => {
+test('firings follow the model', async () => {
   const run = (seed: number): void => {
     const comparison = new Comparison(seed);
     for (let i = 0; i < STEPS; i++) comparison.step();
   };
-  fc.assert(fc.property(fc.noShrink(fc.nat()), run), { numRuns: 100 });
+  await fc.assert(fc.property(fc.noShrink(fc.nat()), run), { numRuns: 100 });
 });

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { CHUNK_BYTES_MIN, encodeCheckpoint, loadCheckpoint } from '../../src/lock/journal/checkpoint.ts';
 import { describeCheckpoint } from '../../src/lock/journal/dump.ts';
@@ -28,8 +28,8 @@ function times(slot: Slot, now: number): Map<string, { keptMs: number; promisedM
 }
 
 describe('a checkpoint of a handover', () => {
-  it("restores the state and each claim's remaining time, never shorter and never above its TTL", () => {
-    fc.assert(
+  it("restores the state and each claim's remaining time, never shorter and never above its TTL", async () => {
+    await fc.assert(
       fc.property(history, fc.integer({ min: CHUNK_BYTES_MIN, max: 20_000 }), (steps, chunkBytes) => {
         const rig = new SlotRig();
         for (const step of steps) runStep(rig, step);

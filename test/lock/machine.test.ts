@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { setLimits } from '../worker/rig.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
@@ -302,8 +302,8 @@ it('never appends more than EFFECT_BYTES_MAX for one op', () => {
 });
 
 describe('random histories', () => {
-  it('keep the invariants, according to the journal', () => {
-    fc.assert(
+  it('keep the invariants, according to the journal', async () => {
+    await fc.assert(
       fc.property(history, (steps) => {
         const watch = new Watch();
         for (const step of steps) watch.step(step);

@@ -1,10 +1,10 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { copyWords, equalWords, skipWordsWithout, viewOf } from '../../src/platform/byte-ranges.ts';
 
 const offset = fc.nat(9);
 
-it('copies exactly the bytes of a range, and notices a difference in any of them', () => {
+it('copies exactly the bytes of a range, and notices a difference in any of them', async () => {
   const property = fc.property(
     fc.uint8Array({ maxLength: 70, size: 'max' }),
     offset,
@@ -25,7 +25,7 @@ it('copies exactly the bytes of a range, and notices a difference in any of them
       }
     },
   );
-  fc.assert(property);
+  await fc.assert(property);
 });
 
 it.each(['010000000000f07f', 'ffffffffffffffff', '0000000000000080', '0100000000000000'])(
@@ -38,7 +38,7 @@ it.each(['010000000000f07f', 'ffffffffffffffff', '0000000000000080', '0100000000
   },
 );
 
-it('skips to the first word that contains the byte, or to the trailing bytes', () => {
+it('skips to the first word that contains the byte, or to the trailing bytes', async () => {
   // The likely false positives are neighbouring values, bytes that cause a borrow, and bytes that differ in
   // the top bit.
   const text = fc.array(fc.constantFrom(0x7b, 0x7a, 0x7c, 0xfb, 0, 0x80, 0xff, 0x61), { maxLength: 24 });
@@ -47,7 +47,7 @@ it('skips to the first word that contains the byte, or to the trailing bytes', (
     const found = bytes.includes(0x7b) ? bytes.indexOf(0x7b) : bytes.length;
     expect(skipWordsWithout(0x7b, view, at, at + bytes.length)).toBe(at + (found & ~3));
   });
-  fc.assert(property, { numRuns: 1_000 });
+  await fc.assert(property, { numRuns: 1_000 });
 });
 
 it('creates no view while two buffers alternate, and never returns the view of another buffer', () => {

@@ -1,5 +1,5 @@
 import { Writable } from 'node:stream';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { pino } from 'pino';
 import { expect, test } from 'vitest';
 import { ecsOptions } from '../../src/platform/ecs.ts';
@@ -62,13 +62,13 @@ test('an error is logged with its type, stack and causes', () => {
   expect(lineOf({ err: 'a text' }, 'unexpected')).toMatchObject({ 'error.message': 'a text' });
 });
 
-test('any text stays text, on one line of bounded length', () => {
+test('any text stays text, on one line of bounded length', async () => {
   const cut = (text: string, max: number): string =>
     new TextDecoder().decode(new TextEncoder().encode(text.length > max ? `${text.slice(0, max)}…` : text));
   const long = fc
     .tuple(fc.string({ unit: 'binary' }), fc.nat(6_000))
     .map(([text, more]) => text + '\ud83d\udd12"\n\u0000'.repeat(more));
-  fc.assert(
+  await fc.assert(
     fc.property(long, long, (message, shard) => {
       const bytes = bytesOf({ shard, err: new Error(shard) }, message);
       expect(bytes.indexOf('\n')).toBe(bytes.length - 1);

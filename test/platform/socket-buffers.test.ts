@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, onTestFinished, test } from 'vitest';
 import { WebSocket, WebSocketServer } from 'ws';
 import { until } from '../../harness/patience.ts';
@@ -29,7 +29,7 @@ test('frees a read buffer only when its messages and pings have been handled', a
   client.on('pong', (payload) => pongs.push(payload.toString()));
   const read = (bytes: Buffer): void => {
     const chunk = Buffer.from(new Uint8Array(bytes).buffer);
-    // Node 20 has no `transfer`, so this overwrites the memory as its next user would.
+    // This overwrites the memory as its next user would.
     Object.assign(chunk.buffer, { transfer: () => chunk.fill(++freed % 32) });
     if (chunk.length > 0) socket.emit('data', chunk);
   };
@@ -37,7 +37,7 @@ test('frees a read buffer only when its messages and pings have been handled', a
   // The pongs are still unsent when their pings' buffers are freed.
   socket.cork();
   const sizes = fc.array(fc.integer({ min: 1, max: 1_500 }), { minLength: 1, maxLength: 4 });
-  const samples = fc.sample(fc.tuple(sizes, fc.nat(3_000)), 100);
+  const samples = await fc.sample(fc.tuple(sizes, fc.nat(3_000)), { numRuns: 100 });
   for (const [lengths, cut] of samples) {
     const texts = lengths.map((length) => 'x'.repeat(length));
     const frames = texts.map((text) => frameOf(Buffer.from(text), BINARY));

@@ -1,5 +1,5 @@
 /** Generates binary requests for tests, both valid and invalid. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Kind, Mode, Op, OpFlag, SESSION_KEY } from '../../src/platform/op.ts';
 import { type CallerBytes, ANONYMOUS } from '../../src/protocol/caller.ts';
 import { GrowingBytes } from '../../src/protocol/bytes.ts';

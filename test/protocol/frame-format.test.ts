@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Kind, PING } from '../../src/platform/op.ts';
 import { BINARY_FRAMES, type FrameFormat, JSON_FRAMES } from '../../src/protocol/frame-format.ts';
@@ -14,9 +14,9 @@ function split(format: FrameFormat, frame: Uint8Array | string) {
   return found;
 }
 
-test('a JSON array is split into its elements, whatever they contain', () => {
+test('a JSON array is split into its elements, whatever they contain', async () => {
   const element = fc.oneof(fc.jsonValue(), fc.string({ unit: fc.constantFrom(...'"\\,[]{} ä') }));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(element, { minLength: 2 }), fc.nat(2), (values, indent) => {
       const frame = Buffer.from(` ${JSON.stringify(values, undefined, indent)} `);
       expect(split(JSON_FRAMES, frame)).toHaveLength(values.length);
@@ -26,12 +26,12 @@ test('a JSON array is split into its elements, whatever they contain', () => {
   );
 });
 
-test('a binary frame is split into its requests, whatever they contain', () => {
+test('a binary frame is split into its requests, whatever they contain', async () => {
   const bytes = fc.uint8Array({ minLength: 8, maxLength: 60, size: 'max' });
   const request = fc.tuple(bytes, fc.nat(21), fc.nat(3)).map(([one, kind, flags]) => {
     return Buffer.from([one.length, 0, kind, flags, ...one.subarray(4)]);
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(request, { minLength: 2 }), (requests) => {
       split(BINARY_FRAMES, Buffer.concat(requests));
       for (const part of [0, 1]) {

@@ -1,5 +1,5 @@
 import { createHmac } from 'node:crypto';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { CallerBytes } from '../../src/protocol/caller.ts';
 import { KeyedTokens } from '../../src/protocol/keyed-token.ts';
@@ -16,7 +16,7 @@ test('is the keyed hash of principal, lock and key', () => {
   expect(other.token(bytes('ci'), bytes('team-a\0order-1'), bytes('job 7'))).not.toEqual(expected);
 });
 
-test('different principals, namespaces, names and keys never share a token, however they are split', () => {
+test('different principals, namespaces, names and keys never share a token, however they are split', async () => {
   const part = fc.string({ maxLength: 3, unit: fc.constantFrom('a', 'b') });
   const caller = fc.record({ namespace: fc.constantFrom('default', 'a', 'b', 'ab'), principal: part });
   const asked = fc.record({ caller, name: part, key: part });
@@ -25,7 +25,7 @@ test('different principals, namespaces, names and keys never share a token, howe
     const lockKey = Buffer.concat([prefix, Buffer.from(one.name)]);
     return Buffer.from(tokens.token(principal, lockKey, bytes(one.key))).toString('hex');
   };
-  fc.assert(
+  await fc.assert(
     fc.property(asked, asked, (one, other) => {
       const same = JSON.stringify(one) === JSON.stringify(other);
       expect(tokenOf(one) === tokenOf(other)).toBe(same);

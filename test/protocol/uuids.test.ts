@@ -1,5 +1,5 @@
 /** UUIDs are parsed arithmetically, four characters at a time. A regular expression is the reference. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { packToken } from '../../src/protocol/field-checks.ts';
 
@@ -13,7 +13,7 @@ function isPackedRight(text: string): boolean {
     : packed.toString('latin1') === text;
 }
 
-test('only a canonical UUID is packed into sixteen bytes, for every byte at every position', () => {
+test('only a canonical UUID is packed into sixteen bytes, for every byte at every position', async () => {
   const property = fc.property(fc.uuid(), (uuid) => {
     const strings = Array.from({ length: 256 * uuid.length }, (_, i) => {
       const at = i >> 8;
@@ -21,5 +21,5 @@ test('only a canonical UUID is packed into sixteen bytes, for every byte at ever
     });
     expect(strings.filter((text) => !isPackedRight(text))).toEqual([]);
   });
-  fc.assert(property, { numRuns: 10 });
+  await fc.assert(property, { numRuns: 10 });
 });

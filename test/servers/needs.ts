@@ -8,13 +8,11 @@ import { installJavaInCi } from '../../harness/servers/programs/apt.ts';
 import { buildJavaProgram, JAVA_DRIVER, provideJdk } from '../../harness/servers/programs/java.ts';
 import {
   provideGo,
-  providePythonAt,
   provideStaticcheck,
   provideVirtualEnvironment,
   PYTHON_HOSTS,
 } from '../../harness/servers/programs/languages.ts';
 import { provideElasticsearch } from '../../harness/servers/programs/elasticsearch.ts';
-import { OTHER_NODES, provideNode } from '../../harness/servers/programs/node.ts';
 import {
   NEXT_VERSIONS,
   provideBundlers,
@@ -37,8 +35,6 @@ export const ANNOUNCED = {
   ALERTMANAGER: () => provideTool('alertmanager'),
   PYTHON_TOOLS: () => provideVirtualEnvironment(),
   PYTHON_HOSTS: () => provideVirtualEnvironment(PYTHON_HOSTS),
-  PYTHON_OLDEST: () => providePythonAt('oldest'),
-  PYTHON_NEWEST: () => providePythonAt('newest'),
   GO: provideGo,
   JDK: provideJdk,
   STATICCHECK: provideStaticcheck,
@@ -71,7 +67,6 @@ export const NEEDS: readonly (readonly [paths: RegExp, needs: readonly Need[]])[
   [/(python-hosts|frameworks)\.clients/, ['PYTHON_HOSTS']],
   [/schedulers\.clients/, [...tools('supercronic'), provideNodeCron]],
   [/moving-from-redis\.clients/, ['REDIS_SERVER', provideRedisPy]],
-  [/python-versions\.clients/, ['PYTHON_OLDEST', 'PYTHON_NEWEST']],
   [/(maintenance|restore-places|backups|operations)\.etcd|helm\.tools/, tools('etcdutl')],
   [/etcd-upgrade\.etcd/, tools('etcd-3.6', 'etcd-3.7')],
   [/soak\.audit/, ['REDIS_SERVER']],
@@ -88,7 +83,6 @@ export const NEEDS: readonly (readonly [paths: RegExp, needs: readonly Need[]])[
   [/programs\.bench/, tools('wrk')],
   [/workflows\.tools/, tools('actionlint')],
   [/k6\.bench/, tools('k6')],
-  [/node-versions\/|forward-proxy\.tools/, OTHER_NODES.map((major) => () => provideNode(major))],
 ];
 
 export function needsOf(paths: readonly string[]): Need[] {

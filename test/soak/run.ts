@@ -55,7 +55,7 @@ async function keep(
 }
 
 const [options] = (await once(process, 'message')) as [SoakOptions];
-process.disconnect();
+process.disconnect!();
 console.log(`npm run test:soak -- --minutes ${options.minutes} --seed ${options.seed}`);
 const { length } = await runWithCluster('soak', async (cluster) => {
   const history = new History();

@@ -1,5 +1,5 @@
 /** Long ranges are read completely, and at a cost that is linear in what is returned. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { LIMITS } from '../../src/platform/limits.ts';
 import {
@@ -87,7 +87,7 @@ it('passes the first entries of a long trail without walking the others', async 
 it('returns every key once, whatever the gaps, while keys are appended', async () => {
   const gaps = fc.array(fc.constantFrom(1, 1, 1, 2, 9, 100_000), { maxLength: 30 });
   const steps = fc.array(fc.tuple(gaps, fc.integer({ min: 1, max: 20 })));
-  const property = fc.asyncProperty(steps, fc.boolean(), async (drawn, expectsMore) => {
+  const property = fc.property(steps, fc.boolean(), async (drawn, expectsMore) => {
     const { store, put } = shardWith([journalKey('2', 1)]);
     const pager = pagerOf(store, journalKey(TERM, 1), prefixEnd(journalPrefix(TERM)), { expectsMore });
     const unread: string[] = [];
@@ -106,7 +106,7 @@ it('returns every key once, whatever the gaps, while keys are appended', async (
 
 it('finds the first key of every term, while terms appear, are trimmed and vanish', async () => {
   const change = fc.record({ term: fc.nat(25), first: fc.nat(60), count: fc.constantFrom(0, 1, 15, 16, 40) });
-  const property = fc.asyncProperty(fc.array(fc.array(change)), async (rounds) => {
+  const property = fc.property(fc.array(fc.array(change)), async (rounds) => {
     const { model, store, put } = shardWith([]);
     const finder = new TermFinder(store, JOURNAL_PREFIX);
     const expected = new Map<string, string>();

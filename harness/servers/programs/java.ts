@@ -22,7 +22,7 @@ export async function provideJdk(): Promise<Binary> {
     await aptInstall('default-jdk-headless');
   }
   const probe = printsVersion(/javac (\d[\d.]*)/);
-  return provide({ title: 'JDK', probe, minVersion: '17', sources: [installed('javac')] });
+  return provide({ title: 'JDK', probe, minVersion: '25', sources: [installed('javac')] });
 }
 
 async function sourceFiles(): Promise<string[]> {

@@ -7,11 +7,9 @@ import { type Binary, provide } from '../../../src/cli/dev/programs/provisioner.
 import { cached } from '../../../src/cli/dev/programs/sources.ts';
 import { cachedInPlace, condaInstall } from './sources.ts';
 
-/** The major versions that Holdfast supports besides 20. */
-export const OTHER_NODES = [22, 24, 26];
 /** Of the major version in the Dockerfile. It is exact, because patchelf does not work on every build. */
-const IMAGE_NODE_VERSION = '24.24.0';
-/** What the builds of uWebSockets.js for Node 22 and later need. Debian 12 has 2.36. */
+const IMAGE_NODE_VERSION = '26.15.1';
+/** What uWebSockets.js needs. Debian 12 has 2.36. */
 const UWS_GLIBC_MIN = '2.38';
 const SYSTEM = `${process.platform}-${process.arch}`;
 

@@ -149,9 +149,6 @@ const TOOLS = {
     probe: runs,
     sources: [installed('pgbouncer', '/usr/sbin/pgbouncer'), debian('pgbouncer', 'usr/sbin/pgbouncer')],
   },
-  // The oldest and the newest version that clients/python/pyproject.toml allows.
-  'python-oldest': { title: 'Python 3.10', sources: [condaForge('python', '3.10.22')] },
-  'python-newest': { title: 'Python 3.15', sources: [condaForge('python', '3.15.1')] },
   rsyslog: {
     title: 'rsyslog with its Elasticsearch module',
     probe: async (path) => (existsSync(path) && rsyslogModules(path) !== undefined ? '' : undefined),

@@ -45,8 +45,9 @@ function joinAll({ topics }: FetchOptions, response: FetchResponse): FetchRespon
   );
   const from = new Map(requested);
   for (const { topicId, partitions } of response.responses)
-    for (const { partitionIndex, records: batches = [] } of partitions)
-      for (const batch of batches) batch.records = joined(batch, from.get(`${topicId} ${partitionIndex}`)!);
+    for (const { partitionIndex, records: batches } of partitions)
+      for (const batch of batches ?? [])
+        batch.records = joined(batch, from.get(`${topicId} ${partitionIndex}`)!);
   return response;
 }
 

@@ -20,7 +20,6 @@ import { withDeadline } from '../../platform/deadline.ts';
 import { closeClient, findBroker, rememberBrokers } from '../kafka/connection.ts';
 import { errorsIn, explained } from '../kafka/errors.ts';
 import { ensureTopic } from '../kafka/topics.ts';
-import { supportFramedSnappy } from './framed-snappy.ts';
 import { type SinkRun, type SinkStage, untilDone } from './retries.ts';
 
 /** A consumer that has neither joined its group nor fetched for this long is replaced. Empty fetches take 5 s. */
@@ -69,7 +68,6 @@ export async function readTopic<Value>(
   reader: TopicReader<Value>,
   run: SinkRun,
 ): Promise<void> {
-  supportFramedSnappy();
   run.health.lost.set(reader.topic, 0);
   await untilDone(reader.stage, run, async (onProgress) => {
     while (!run.stop.aborted) {

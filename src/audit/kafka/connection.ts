@@ -19,7 +19,6 @@ import { LIMITS } from '../../platform/limits.ts';
 import { withDeadline } from '../../platform/deadline.ts';
 import { readKafkaAgain } from '../../platform/secrets/outgoing.ts';
 import { causesOf, errorsIn } from './errors.ts';
-import { supportTaggedFields } from './tagged-fields.ts';
 import { forgetToken, tokenOf } from './token.ts';
 
 const CLIENT_ID = 'holdfast';
@@ -52,7 +51,6 @@ export function rememberBrokers(initial: KafkaSettings, { brokers }: ClusterMeta
 
 /** Returns the options of a new client. @throws Error: no broker responds; it has the cause for each configured one */
 export async function findBroker(initial: KafkaSettings): Promise<BaseOptions> {
-  supportTaggedFields();
   const settings = renewed(initial);
   const configured = settings.brokers.map((address) => parseAddress(address)!);
   const others = (discovered.get(initial) ?? []).filter(

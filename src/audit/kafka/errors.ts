@@ -90,8 +90,6 @@ function adviceFor(error: unknown, { topic, group }: KafkaUse): string | undefin
   if (has('UNSUPPORTED_FOR_MESSAGE_FORMAT'))
     return `the broker rejects the codec or the record format: change kafka-compression, or raise message.format.version of the topic ${topic}`;
   if (has('INVALID_SESSION_TIMEOUT')) return "the brokers' group.min.session.timeout.ms is above its default";
-  if (errors.some(({ code }) => code === 'PLT_KFK_UNSUPPORTED_COMPRESSION'))
-    return `the topic ${topic} has messages in zstd, which needs Node.js 22.15 or newer`;
   if (isUnknownTopic(error)) return `the topic ${topic} does not exist yet`;
   return undefined;
 }

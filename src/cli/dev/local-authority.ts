@@ -10,6 +10,8 @@
 import { KeyObject, webcrypto } from 'node:crypto';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+// oxlint-disable-next-line import/no-unassigned-import -- @peculiar/x509 needs this polyfill
+import 'reflect-metadata';
 import * as x509 from '@peculiar/x509';
 import { readCertificate, type TlsFiles } from '../../platform/config/certificate.ts';
 import { ConfigError } from '../../platform/config/error.ts';

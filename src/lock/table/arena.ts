@@ -38,7 +38,7 @@ const GROWTH = 4;
  */
 const SMALL_UNITS_MAX = 2 ** 19;
 const LARGE_UNITS_MIN = 2 ** 26;
-/** 4 GiB, the longest Uint8Array of Node 20. */
+/** 4 GiB. */
 const UNITS_MAX = 2 ** 29;
 /** An arena that has used more than 1 MiB is released when it is empty. */
 const KEPT_UNITS_MAX = 2 ** 17;

@@ -2,7 +2,6 @@
 import { statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { createSecureContext } from 'node:tls';
-import zlib from 'node:zlib';
 import * as z from 'zod';
 import { isLoopback, parseAddress } from './urls/address.ts';
 import { ConfigError, shown } from './error.ts';
@@ -103,10 +102,6 @@ export function readKafka(
   loginPath: string | undefined,
   { certPath, keyPath, compression }: KafkaOptions = {},
 ): KafkaSettings {
-  if (compression === 'zstd' && !('zstdCompressSync' in zlib))
-    throw new ConfigError(
-      `kafka-compression is "zstd", which needs Node.js 22.15 or newer; allowed on ${process.version}: none, gzip, snappy or lz4`,
-    );
   return {
     brokers,
     ca: caPath === undefined ? undefined : readCertificates(caPath),

@@ -8,7 +8,7 @@ import { join, posix } from 'node:path';
 /** Returns the content of one of a group's files, or '' if it has no such file. */
 type Group = (file: string) => string;
 
-/** In cores. Node 20 ignores these quotas. */
+/** In cores, which may be a fraction. */
 export function cpuQuota(root: string): number {
   return lowest(groupsOf(root, 'cpu'), (read) => {
     const both = read('cpu.max') || `${read('cpu.cfs_quota_us')} ${read('cpu.cfs_period_us')}`;

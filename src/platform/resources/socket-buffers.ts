@@ -8,9 +8,9 @@ import type { WebSocket } from 'ws';
 /** Smaller buffers come with enough objects to cause young collections. */
 export const FREED_BYTES_MIN = 512;
 
-/** Nothing else may use the memory. Does nothing on Node 20, which lacks `transfer`. */
+/** Nothing else may use the memory. */
 export function freeBuffer({ buffer }: Uint8Array): void {
-  (buffer as { transfer?(length: number): ArrayBuffer }).transfer?.(0);
+  (buffer as ArrayBuffer).transfer(0);
 }
 
 /**

@@ -1,6 +1,6 @@
 /**
  * Fixes the size of each worker's young generation. By default, it starts at 1 MiB, so the objects of every open
- * commit are promoted. On Node 24 it then grows to 64 MiB, and is collected so seldom that dead buffers pile up.
+ * commit are promoted. It then grows large, and is collected so seldom that dead buffers pile up.
  * Either way, a heap as small as ours is collected in full after each 8 MiB.
  */
 import { getHeapStatistics } from 'node:v8';

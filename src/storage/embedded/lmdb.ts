@@ -12,7 +12,7 @@ let loaded: typeof Lmdb | undefined;
 
 /**
  * The package's CommonJS build makes a URL of its own path without escaping it, and then misses its binary below
- * a folder such as `feature%2Fx`. Its ES modules work there, but Node 22 can `require` them only from 22.12.
+ * a folder such as `feature%2Fx`. Its ES modules work there.
  */
 function entry(): string {
   const commonJs = require.resolve('lmdb');
@@ -24,15 +24,10 @@ export function lmdb(): typeof Lmdb {
   try {
     return (loaded ??= require(entry()) as typeof Lmdb);
   } catch (cause) {
-    const { code, message } = cause as NodeJS.ErrnoException;
-    const [why] = message.split('\n');
-    const fix =
-      code === 'ERR_REQUIRE_ESM'
-        ? 'Move Holdfast to a path without %, # and ?, or upgrade Node'
-        : 'Install it with its optional dependencies';
+    const [why] = (cause as Error).message.split('\n');
     throw new UnsupportedSystem(
       `embedded shards and the audit log need the package lmdb, which does not load on ${process.platform} ` +
-        `${process.arch}: ${why}. ${fix}, or use shards in etcd`,
+        `${process.arch}: ${why}. Install it with its optional dependencies, or use shards in etcd`,
       { cause },
     );
   }

@@ -1,6 +1,6 @@
 /** Admission over each protocol, with tiny limits and a worker that doesn't respond yet. */
 import { randomUUID } from 'node:crypto';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Registry } from 'prom-client';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { Limits } from '../../../src/platform/config/limit-relations.ts';
@@ -146,7 +146,7 @@ describe.each(Object.keys(SOCKETS))('on a %s socket', (protocol) => {
       name: fc.constantFrom(...'wxyz'),
     });
     const frames = fc.array(fc.array(request, { minLength: 1, maxLength: 4 }), { minLength: 1 });
-    const property = fc.asyncProperty(frames, async (sent) => {
+    const property = fc.property(frames, async (sent) => {
       const seen: string[] = [];
       let id = 0;
       rig.worker.onOp = ({ kind, bytes, keyAt }) => seen.push(`${String.fromCharCode(bytes[keyAt])}${kind}`);

@@ -1,5 +1,5 @@
 /** The turns that upkeep takes. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { TURN_OPS, UpkeepFlow } from '../../../src/api/admission/overload/flows.ts';
 import { WaitingUpkeep } from '../../../src/api/admission/overload/waiting-upkeep.ts';
@@ -59,7 +59,7 @@ test('a few large requests fill the queue, and are the first to be shed', () => 
   expect([queue.isOverfull, queue.all()[0] === large]).toEqual([true, true]);
 });
 
-test('whatever arrives between the turns, each request is served once', () => {
+test('whatever arrives between the turns, each request is served once', async () => {
   const step = fc.record({
     sender: fc.nat(5),
     count: fc.integer({ min: 1, max: 2_000 }),
@@ -79,5 +79,5 @@ test('whatever arrives between the turns, each request is served once', () => {
     take(Infinity);
     expect([queue.ops, queue.all(), open]).toEqual([0, [], flows.map(() => 0)]);
   });
-  fc.assert(property);
+  await fc.assert(property);
 });

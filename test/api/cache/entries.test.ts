@@ -1,9 +1,9 @@
 import { Buffer } from 'node:buffer';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { entryOf, revisionOf, sinceOf } from '../../../src/api/cache/entries.ts';
 
-it('writes revision and time as digits of fixed width, and reads them back', () => {
+it('writes revision and time as digits of fixed width, and reads them back', async () => {
   const property = fc.property(
     fc.maxSafeNat(),
     fc.integer({ min: 0, max: 10 ** 13 - 1 }),
@@ -15,7 +15,7 @@ it('writes revision and time as digits of fixed width, and reads them back', () 
       expect([revisionOf(entry), sinceOf(entry)]).toEqual([revision, since]);
     },
   );
-  fc.assert(property, { numRuns: 2_000 });
+  await fc.assert(property, { numRuns: 2_000 });
 });
 
 it('finds no time in a value that another program wrote', () => {

@@ -1,8 +1,8 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { ConnectionTable } from '../../../src/api/connections/connection-table.ts';
 
-test('behaves like a Map whose keys are never reused', () => {
+test('behaves like a Map whose keys are never reused', async () => {
   const steps = fc.array(fc.option(fc.nat(40), { freq: 2 }), { minLength: 60 });
   const property = fc.property(steps, (deletions) => {
     const table = new ConnectionTable<number>();
@@ -22,7 +22,7 @@ test('behaves like a Map whose keys are never reused', () => {
     expect([...table.values()].sort((a, b) => a - b)).toEqual([...model.values()]);
     expect(table.size).toBe(model.size);
   });
-  fc.assert(property);
+  await fc.assert(property);
 });
 
 test('skips 0 and the numbers in use when the counter wraps around', () => {

@@ -1,6 +1,6 @@
 /** Authentication and authorization, without sockets. */
 import { createHash } from 'node:crypto';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
   checkKeysFile,
@@ -204,8 +204,8 @@ describe('prefixes', () => {
   const near = fc.stringMatching(/^[ab/é]{1,5}$/);
   const some = fc.oneof(names, near);
 
-  test('a name is allowed exactly when it begins with one of them', () => {
-    fc.assert(
+  test('a name is allowed exactly when it begins with one of them', async () => {
+    await fc.assert(
       fc.property(
         fc.array(some, { minLength: 1, maxLength: 5 }),
         some,

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { systemClock } from '../../../src/platform/clock.ts';
 import { AddressRates, PrincipalRates } from '../../../src/api/identity/rates.ts';
@@ -30,7 +30,7 @@ describe('TokenBucket', () => {
     expect(bucket.take(7, 0)).toBe(7);
   });
 
-  test('never allows more than burst plus rate, and never rejects a caller that waits as advised', () => {
+  test('never allows more than burst plus rate, and never rejects a caller that waits as advised', async () => {
     const step = fc.record({
       pause: fc.integer({ min: 0, max: 500 }),
       count: fc.integer({ min: 1, max: 20 }),
@@ -39,7 +39,7 @@ describe('TokenBucket', () => {
       perSecond: fc.integer({ min: 1, max: 5_000 }),
       burst: fc.integer({ min: 1, max: 50 }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(rate, fc.array(step, { minLength: 1, maxLength: 60 }), (limits, steps) => {
         const bucket = new TokenBucket(limits);
         const taken: { now: number; count: number }[] = [];

@@ -1,5 +1,5 @@
 /** Properties of coordinators, which `npm test` checks with a few seeds and the long tests with more. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { type Weather, World } from './coordinator-world.ts';
 
@@ -19,16 +19,11 @@ const weathers: fc.Arbitrary<Weather> = fc.record({
 export function testProperties(numRuns: number): void {
   test('every response is true, and nothing is left behind', async () => {
     await fc.assert(
-      fc.asyncProperty(
-        fc.integer(),
-        weathers,
-        fc.integer({ min: 1, max: 4 }),
-        async (seed, weather, clients) => {
-          const world = new World(seed, weather);
-          await world.run(clients);
-          expect(world.problems).toEqual([]);
-        },
-      ),
+      fc.property(fc.integer(), weathers, fc.integer({ min: 1, max: 4 }), async (seed, weather, clients) => {
+        const world = new World(seed, weather);
+        await world.run(clients);
+        expect(world.problems).toEqual([]);
+      }),
       // Once in thousands of runs, a session lives on after an acquire has reported its end.
       { numRuns },
     );
@@ -36,7 +31,7 @@ export function testProperties(numRuns: number): void {
 
   test('without faults no errors are reported, and ending a session leaves nothing behind', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.integer(), async (seed) => {
+      fc.property(fc.integer(), async (seed) => {
         const calm = {
           rejected: 0,
           unknown: 0,

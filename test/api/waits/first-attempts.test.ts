@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { FIRST_ATTEMPT_MIN, FirstAttempts } from '../../../src/api/multi-step/first-attempts.ts';
 import { Op } from '../../../src/platform/op.ts';
@@ -10,7 +10,7 @@ const step = fc.record({
   n: fc.nat(200),
 });
 
-test('each wait comes out once and unchanged, while logs fill up and ids wrap around', () => {
+test('each wait comes out once and unchanged, while logs fill up and ids wrap around', async () => {
   setLimits({ firstAttemptsBytes: 700, firstAttemptLogsMax: 3 });
   const property = fc.property(fc.array(step, { maxLength: 150, size: 'max' }), (steps) => {
     const open = new Map<number, Partial<Op>>();
@@ -43,5 +43,5 @@ test('each wait comes out once and unchanged, while logs fill up and ids wrap ar
       expect(log.size).toBe(open.size);
     }
   });
-  fc.assert(property, { numRuns: 40 });
+  await fc.assert(property, { numRuns: 40 });
 });

@@ -1,5 +1,5 @@
 /** The waits of a socket whose client has stopped responding. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, describe, expect, test } from 'vitest';
 import { QueuedWaits, SilentWaiters } from '../../../src/api/transports/sockets/silent-waiters.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
@@ -75,7 +75,7 @@ describe.each(['json', 'bin'])('%s waits at another process', (format) => {
   });
 });
 
-test('a client that responds within a sweep is not passed over after any grants and stalls', () => {
+test('a client that responds within a sweep is not passed over after any grants and stalls', async () => {
   const step = fc.record({ stallMs: fc.nat(20_000), claimMs: fc.option(fc.nat(5_000)) });
   const property = fc.property(fc.array(step, { maxLength: 80, size: 'max' }), (steps) => {
     const all = new SilentWaiters({ info() {} });
@@ -97,7 +97,7 @@ test('a client that responds within a sweep is not passed over after any grants 
     all.sweep(0);
     expect(all.sockets.size).toBe(0);
   });
-  fc.assert(property);
+  await fc.assert(property);
 });
 
 function grantOf(expiresInMs: number): ResponseBytes {

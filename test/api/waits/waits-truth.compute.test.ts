@@ -1,5 +1,5 @@
 /** Whatever the worker and the link do, each wait gets exactly one final response, which is correct. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { OpFlag } from '../../../src/platform/op.ts';
 import { TruthWorker } from './waits-worker.ts';
@@ -67,9 +67,9 @@ function observe(run: Run): void {
   if (run.client.finals.length > 0) run.truth ??= run.worker.state;
 }
 
-test('every wait gets exactly one final response, and that response is true', () => {
+test('every wait gets exactly one final response, and that response is true', async () => {
   const words = new Map<string, number>();
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(fc.tuple(fc.nat(STEPS.length - 1), fc.nat(47)), { maxLength: 80, size: 'max' }),
       fc.boolean(),

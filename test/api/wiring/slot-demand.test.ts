@@ -1,13 +1,13 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { SlotDemand } from '../../../src/api/wiring/slot-demand.ts';
 
 const SLOTS = 12;
 
-test('reports the slots in demand once per change', () => {
+test('reports the slots in demand once per change', async () => {
   const list = fc.uniqueArray(fc.integer({ min: 0, max: SLOTS - 1 }), { maxLength: 6 });
   const step = fc.record({ process: fc.constantFrom('own', 'b', 'c'), list });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 30 }), (steps) => {
       const reports: number[][] = [];
       const demand = new SlotDemand(SLOTS, (slots) => void reports.push([...slots]));

@@ -5,7 +5,6 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { type EventBatch, TopicUnavailable } from '../../../src/audit/kafka/event-batch.ts';
 import { KafkaProber } from '../../../src/audit/kafka/probe.ts';
 import { KafkaProducer } from '../../../src/audit/kafka/producer.ts';
-import { supportTaggedFields } from '../../../src/audit/kafka/tagged-fields.ts';
 import { type KafkaSettings, readKafka } from '../../../src/platform/config/kafka.ts';
 import { batchOf } from '../entries.ts';
 import { MockBrokers, NEW_LEADER_TAGS, NOT_LEADER } from './mock-brokers.ts';
@@ -14,10 +13,11 @@ const MESSAGE_TOO_LARGE = 10;
 const UNSUPPORTED_FOR_MESSAGE_FORMAT = 43;
 
 /** The library negotiates the newest version that it has, so an update of it extends these tests. */
-function versionsOf(api: string): number[] {
-  return Object.keys(library).flatMap(
+function versionsOf(api: string, oldest: number): number[] {
+  const all = Object.keys(library).flatMap(
     (name) => new RegExp(`^${api}V(\\d+)$`).exec(name)?.slice(1).map(Number) ?? [],
   );
+  return all.filter((version) => version >= oldest);
 }
 
 /** One event for each partition. */
@@ -40,7 +40,7 @@ async function start(
   return { brokers, settings, producer, logged };
 }
 
-describe.each(versionsOf('produce'))('Produce %i', (version) => {
+describe.each(versionsOf('produce', 7))('Produce %i', (version) => {
   it('follows a change of leaders, and stores nothing twice', async () => {
     const { brokers, producer } = await start(version);
     for (const leaders of ['0000', '1010', '0011']) {
@@ -75,31 +75,34 @@ describe.each(versionsOf('produce'))('Produce %i', (version) => {
   });
 });
 
-it.each(versionsOf('fetch'))('Fetch %i reads the partition after one that has a new leader', (version) => {
-  supportTaggedFields();
-  const out = library.Writer.create().appendInt32(0).appendInt16(0).appendInt32(0);
-  const writePartition = (to: library.Writer, code: number, index: number): void => {
-    to.appendInt32(index).appendInt16(code).appendInt64(7n).appendInt64(7n).appendInt64(0n);
-    to.appendArray([], () => {})
-      .appendInt32(-1)
-      .appendBytes(Buffer.alloc(0));
-    to.append(code === 0 ? Buffer.of(0) : NEW_LEADER_TAGS);
-  };
-  out.appendArray(['topic'], (to, name) => {
-    if (version < 13) to.appendString(name);
-    else to.append(Buffer.alloc(16));
-    to.appendArray([NOT_LEADER, 0], writePartition, true, false);
-  });
-  const { parseResponse } = Reflect.get(library, `fetchV${version}`) as typeof library.fetchV17;
-  let failure: unknown;
-  try {
-    parseResponse(1, 1, version, library.Reader.from(out.appendTaggedFields().buffer));
-  } catch (error) {
-    failure = (error as library.ResponseError)['response'];
-  }
-  const partitions = [{ errorCode: NOT_LEADER }, { partitionIndex: 1, errorCode: 0, highWatermark: 7n }];
-  expect(failure).toMatchObject({ responses: [{ partitions }] });
-});
+// Tagged fields begin with Fetch 12, where a new leader has the tag 1.
+it.each(versionsOf('fetch', 12))(
+  'Fetch %i reads the partition after one that has a new leader',
+  (version) => {
+    const out = library.Writer.create().appendInt32(0).appendInt16(0).appendInt32(0);
+    const writePartition = (to: library.Writer, code: number, index: number): void => {
+      to.appendInt32(index).appendInt16(code).appendInt64(7n).appendInt64(7n).appendInt64(0n);
+      to.appendArray([], () => {})
+        .appendInt32(-1)
+        .appendBytes(Buffer.alloc(0));
+      to.append(code === 0 ? Buffer.of(0) : Buffer.from(NEW_LEADER_TAGS).fill(1, 1, 2));
+    };
+    out.appendArray(['topic'], (to, name) => {
+      if (version < 13) to.appendString(name);
+      else to.append(Buffer.alloc(16));
+      to.appendArray([NOT_LEADER, 0], writePartition, true, false);
+    });
+    const { parseResponse } = Reflect.get(library, `fetchV${version}`) as typeof library.fetchV17;
+    let failure: unknown;
+    try {
+      parseResponse(1, 1, version, library.Reader.from(out.appendTaggedFields().buffer));
+    } catch (error) {
+      failure = (error as library.ResponseError)['response'];
+    }
+    const partitions = [{ errorCode: NOT_LEADER }, { partitionIndex: 1, errorCode: 0, highWatermark: 7n }];
+    expect(failure).toMatchObject({ responses: [{ partitions }] });
+  },
+);
 
 it('continues, and starts new producers, after the only configured broker has stopped', async () => {
   const { brokers, settings, producer } = await start();

@@ -3,7 +3,7 @@
  * Kafka.
  */
 import type { ServerResponse } from 'node:http';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Client } from 'pg';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 import { Database, daysOf, isBadValue } from '../../../src/audit/archive/postgres/database.ts';
@@ -425,7 +425,7 @@ describe.skipIf(postgresMissing)('the archive', () => {
         sinkStepDays: fc.constantFrom(0, 40, 4_000),
         restarts: fc.boolean(),
       });
-      const check = fc.asyncProperty(fc.array(step, { minLength: 8, maxLength: 8 }), async (steps) => {
+      const check = fc.property(fc.array(step, { minLength: 8, maxLength: 8 }), async (steps) => {
         let sinks = [startSink(), startSink()];
         await sinks[0].store(eventAt(0, 1));
         // By all wall clocks, this event is too old from the start.

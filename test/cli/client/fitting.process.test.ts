@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { fitted, widthOf } from '../../../src/cli/client/fitting.ts';
 import { printable } from '../../../src/cli/client/text.ts';
@@ -27,11 +27,11 @@ it('shortens text first, and then leaves out optional columns', () => {
   expect(fitted(ROWS, LAYOUT, 38)[1]).toBe('customers/eu-west/4711  web-1  3');
 });
 
-it('fits any cells into any width, and splits no character', () => {
+it('fits any cells into any width, and splits no character', async () => {
   const cell = fc
     .oneof(fc.string({ unit: 'binary', maxLength: 60 }), fc.string({ unit: 'grapheme' }))
     .map(printable);
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(fc.tuple(cell, cell, cell, cell)),
       fc.integer({ min: 1, max: 200 }),

@@ -1,6 +1,6 @@
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Descendants } from '../../../src/cli/client/run/descendants.ts';
 import { canUseShell, throughShell } from '../../../src/cli/client/run/invocation.ts';
@@ -19,8 +19,8 @@ describe.skipIf(!canUseShell([Buffer.from('true')]))('a command that is started 
   const special = fc.constantFrom(...Buffer.from('\'"\\$`\n %=#-{}c0'), 0x81, 0x88, 0xff);
   const bytes = fc.array(fc.oneof(special, fc.integer({ min: 1, max: 255 }))).map((all) => Buffer.from(all));
 
-  it('gets any bytes as arguments and as environment', () => {
-    fc.assert(
+  it('gets any bytes as arguments and as environment', async () => {
+    await fc.assert(
       fc.property(fc.array(bytes, { minLength: 1 }), (values) => {
         const printf = ['printf', '%s\\0'].map((word) => Buffer.from(word));
         expect(outputOf([...printf, ...values], [])).toEqual(joined(values));

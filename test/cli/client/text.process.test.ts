@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { parseDuration } from '../../../src/platform/duration.ts';
 import { printable, quoted, showDuration } from '../../../src/cli/client/text.ts';
@@ -19,8 +19,8 @@ describe('durations', () => {
     (text) => expect(parseDuration(text)).toBeUndefined(),
   );
 
-  it('parses its own output, to the precision of the two largest units', () => {
-    fc.assert(
+  it('parses its own output, to the precision of the two largest units', async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 1_000, max: 10 ** 9 }), (ms) => {
         const shown = parseDuration(showDuration(ms))!;
         expect(Math.abs(shown - ms)).toBeLessThan(Math.max(1_000, ms / 24));
@@ -30,10 +30,10 @@ describe('durations', () => {
 });
 
 describe('user text', () => {
-  it('is escaped for terminals, and stays readable', () => {
+  it('is escaped for terminals, and stays readable', async () => {
     expect(printable('größe 😀\u001b[2J\n')).toBe('größe 😀\\u001b[2J\\u000a');
     expect(quoted('a"\u202e')).toBe('"a\\"\\u202e"');
-    fc.assert(
+    await fc.assert(
       fc.property(fc.string({ unit: 'binary' }), (text) => {
         expect(printable(text)).not.toMatch(/[\p{Cc}\u2028-\u202e\u2066-\u2069]/u);
       }),

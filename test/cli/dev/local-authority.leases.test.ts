@@ -1,4 +1,6 @@
 import { readFileSync, writeFileSync } from 'node:fs';
+// oxlint-disable-next-line import/no-unassigned-import -- @peculiar/x509 needs this polyfill
+import 'reflect-metadata';
 import {
   AuthorityKeyIdentifierExtension,
   SubjectKeyIdentifierExtension,

@@ -2,7 +2,7 @@
 import { mkdtempSync, writeFileSync } from 'node:fs';
 import { userInfo } from 'node:os';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { parseVariables } from '../../../src/cli/doctor/unit.ts';
 import { useFolder } from '../../folder.ts';
@@ -93,12 +93,12 @@ describe('an environment file', () => {
     expect(parseVariables(text)).toEqual({ C: 'a#b "c"', D: 'x\\\nE=y', F: '"\\n', G: 'ab', H: '' });
   });
 
-  it('keeps any quoted value', () => {
+  it('keeps any quoted value', async () => {
     const values = fc.string({ unit: fc.constantFrom(...'A= \n\\"\'#$') });
     const property = fc.property(values, (value) => {
       const text = `A="${value.replaceAll(/["\\$]/g, '\\$&')}"\nB=1`;
       expect(parseVariables(text)).toEqual({ A: value, B: '1' });
     });
-    fc.assert(property);
+    await fc.assert(property);
   });
 });

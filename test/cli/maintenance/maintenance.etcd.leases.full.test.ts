@@ -7,7 +7,7 @@ import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { AlarmAction, AlarmType, Etcd3 } from 'etcd3';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { generate } from 'selfsigned';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { startEtcd } from '../../../src/cli/dev/servers/etcd.ts';
@@ -267,7 +267,7 @@ describe.skipIf(etcdMissing)('a snapshot', () => {
   it('has the keys and the revision that etcd reports, and is rejected if it is behind', async () => {
     const change = fc.tuple(fc.nat(40), fc.constantFrom(undefined, 0, 100, 20_000));
     for (const numRuns of [1, 5, 200, 20]) {
-      for (const [key, bytes] of fc.sample(change, { seed: numRuns, numRuns }))
+      for (const [key, bytes] of await fc.sample(change, { seed: numRuns, numRuns }))
         await (bytes === undefined
           ? client.delete().key(`k${key}`)
           : client.put(`k${key}`).value(Buffer.alloc(bytes)));

@@ -1,5 +1,5 @@
 /** Compares the client's collections with plain arrays. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Queue } from '../../../src/client/collections/heap.ts';
 import { Multimap } from '../../../src/client/collections/multimap.ts';
@@ -8,8 +8,8 @@ import { TokenIndex } from '../../../src/client/collections/token-index.ts';
 const steps = (values: number) =>
   fc.array(fc.tuple(fc.nat(values), fc.constantFrom(0, 1, 2, 3, Infinity), fc.nat(2)), { size: 'large' });
 
-test('a queue yields its values by key, and then by age', () => {
-  fc.assert(
+test('a queue yields its values by key, and then by age', async () => {
+  await fc.assert(
     fc.property(steps(40), (changes) => {
       const queue = new Queue<number>();
       const model = new Map<number, number>();
@@ -23,9 +23,9 @@ test('a queue yields its values by key, and then by age', () => {
   );
 });
 
-test('a multimap has the values of each key in order, and no key without values', () => {
+test('a multimap has the values of each key in order, and no key without values', async () => {
   const values = [{ id: 0 }, { id: 1 }, { id: 2 }];
-  fc.assert(
+  await fc.assert(
     fc.property(steps(2), (changes) => {
       const index = new Multimap<number, object>();
       const model = new Map<string, [number, object]>();
@@ -43,8 +43,8 @@ test('a multimap has the values of each key in order, and no key without values'
   );
 });
 
-test('a token index finds its values, whether they are deleted before or after a lookup', () => {
-  fc.assert(
+test('a token index finds its values, whether they are deleted before or after a lookup', async () => {
+  await fc.assert(
     fc.property(steps(5), (changes) => {
       const model: { token: string; serial: number }[] = [];
       const index = new TokenIndex<(typeof model)[number]>();

@@ -1,5 +1,5 @@
 /** Competing groups, whose requests reach the in-memory service in any order. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { type Holdfast, HoldfastError, LockHeldError } from '../../../src/client/index.ts';
 import Redlock from '../../../src/client/redlock/redlock.ts';
@@ -40,17 +40,17 @@ function clientWith(before: (name: string) => unknown): Holdfast {
 }
 
 const GROUPS = fc.array(fc.shuffledSubarray([...'abcde'], { minLength: 2 }), { minLength: 2, maxLength: 4 });
-const DELAYS = fc.infiniteStream(fc.noBias(fc.nat(9)));
+const DELAYS = fc.iterator(fc.noBias(fc.nat(9)), { minLength: Infinity });
 
 test.each<[string, (client: Holdfast, names: string[]) => Promise<unknown>]>([
   ['acquireAll', (client, names) => client.acquireAll(names)],
   ['redlock', (client, names) => new Redlock(client, { retryCount: 0 }).acquire(names, 60_000)],
 ])('of overlapping calls of %s one wins, and the others hold nothing', async (_, acquireAll) => {
   await fc.assert(
-    fc.asyncProperty(GROUPS, DELAYS, async (groups, delays) => {
+    fc.property(GROUPS, DELAYS, async (groups, delays) => {
       await service.close();
       service = new FakeService();
-      const delay = (): Promise<void> => sleep(delays.next().value);
+      const delay = (): Promise<void> => sleep(delays.next().value!);
       const calls = Promise.allSettled(groups.map((names) => acquireAll(clientWith(delay), names)));
       await vi.advanceTimersByTimeAsync(6_000);
       const won = (await calls).flatMap(({ status }, i) => (status === 'fulfilled' ? groups[i] : []));
@@ -73,7 +73,7 @@ test.each([0, 5_000])(
   'competing groups with waitMs %d complete while the clock is paused',
   async (waitMs) => {
     await fc.assert(
-      fc.asyncProperty(CALLERS, async (callers) => {
+      fc.property(CALLERS, async (callers) => {
         await service.close();
         service = new FakeService();
         const clients = Array.from({ length: 10 }, () => service.client());
@@ -119,8 +119,8 @@ test('a call of redlock ends with its wait, even if it keeps meeting conflicts',
 
 test('all waiting groups are served, beside a caller that waits for one lock after the other', async () => {
   await fc.assert(
-    fc.asyncProperty(GROUPS, DELAYS, async ([older, ...groups], delays) => {
-      const client = clientWith(() => sleep(delays.next().value));
+    fc.property(GROUPS, DELAYS, async ([older, ...groups], delays) => {
+      const client = clientWith(() => sleep(delays.next().value!));
       const options = { waitMs: 900 };
       const oneByOne = ([name, ...rest]: string[]): Promise<void> =>
         name ? client.using(name, options, () => oneByOne(rest)) : sleep(5);

@@ -10,19 +10,12 @@ export const NEW_TOKEN = OLD_TOKEN + 1;
 /** Reads the balance under the token, and writes what `change` returns for it. */
 export type Deposit = (token: number, change: (balance: number) => Promise<number>) => Promise<unknown>;
 
-/** `Promise.withResolvers` is not in Node 20. */
-export function gate(): { promise: Promise<void>; resolve: () => void } {
-  let resolve = (): void => {};
-  const promise = new Promise<void>((done) => (resolve = done));
-  return { promise, resolve: () => resolve() };
-}
-
 /**
  * The old holder reads and stalls. The new holder reads, the old one writes its 10, and the new one
  * writes its 25. Returns the old holder's result or error.
  */
 export async function raceDeposits(deposit: Deposit): Promise<unknown> {
-  const [oldHasRead, newHasRead] = [gate(), gate()];
+  const [oldHasRead, newHasRead] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
   const late = deposit(OLD_TOKEN, async (balance) => {
     oldHasRead.resolve();
     await newHasRead.promise;

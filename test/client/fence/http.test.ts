@@ -8,7 +8,7 @@ import express from 'express';
 import fastify, { type FastifyRequest } from 'fastify';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { fenceRequests, MemoryTokens, type FenceOptions } from '../../../src/client/fence/index.ts';
-import { gate, raceDeposits, STALE } from './deposits.ts';
+import { raceDeposits, STALE } from './deposits.ts';
 
 /** The protected resource. A write takes effect when `mayWrite` allows it. */
 class Account {
@@ -123,14 +123,14 @@ describe.each([
 
   test('a writer that was admitted before it lost its lock writes first, not last', async () => {
     const account = new Account();
-    const late = gate();
-    const begun = gate();
+    const late = Promise.withResolvers<void>();
+    const begun = Promise.withResolvers<void>();
     account.mayWrite = (writer) => {
       begun.resolve();
       return writer === 'late' ? late.promise : Promise.resolve();
     };
     const store = new MemoryTokens();
-    const raised = gate();
+    const raised = Promise.withResolvers<void>();
     const raise = (resource: string, token: number): number => {
       if (token === 2) raised.resolve();
       return store.raise(resource, token);
@@ -215,7 +215,7 @@ test('a supplied store survives a restart, and no write is admitted while it fai
 
 test('a handler that outlives its client is waited for, but not forever', async () => {
   const account = new Account();
-  const begun = gate();
+  const begun = Promise.withResolvers<void>();
   account.mayWrite = (writer) => {
     begun.resolve();
     return writer === 'stuck' ? new Promise(() => {}) : Promise.resolve();

@@ -55,7 +55,7 @@ describe('two programs never hold a lock at once, and both acquire it again, whe
     relay.stop();
   });
 
-  test.sequential('the server is killed and started again', async ({ onTestFinished }) => {
+  test('the server is killed and started again', { concurrent: false }, async ({ onTestFinished }) => {
     const pair = new Pair('killed', [live.server.url, live.server.url]);
     onTestFinished(() => pair.stop());
     await holds(pair.first);

@@ -10,8 +10,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { createAuthority } from '../../../src/cli/dev/local-authority.ts';
 import { useFolder } from '../../folder.ts';
 import { ROOT } from '../../../harness/servers/holdfast.ts';
-import { OTHER_NODES, provideNode } from '../../../harness/servers/programs/node.ts';
-import { required, runIn } from '../packed/project.ts';
+import { runIn } from '../packed/project.ts';
 import { useServer } from './server.ts';
 
 const live = useServer();
@@ -85,11 +84,10 @@ function variablesOf(scheme: string, line: string): NodeJS.ProcessEnv {
   };
 }
 
-describe.each(OTHER_NODES)('on Node %d', (major) => {
-  test('NO_PROXY exempts the same hosts as for fetch', async (context) => {
-    const node = await required(provideNode(major), context);
+describe('the choice of a proxy', () => {
+  test('NO_PROXY exempts the same hosts as for fetch', async () => {
     const variables = variablesOf('http', 'HTTP_PROXY=http://proxy.test');
-    expect(await runIn(ROOT, [node, ...DISAGREEMENTS], variables)).toBe('2 outcomes');
+    expect(await runIn(ROOT, [process.execPath, ...DISAGREEMENTS], variables)).toBe('2 outcomes');
   });
 
   test.for<[string, string, boolean]>([
@@ -101,11 +99,10 @@ describe.each(OTHER_NODES)('on Node %d', (major) => {
     ['https', 'HTTPS_PROXY=PLAIN NO_PROXY=other,LOCALHOST:PORT', false],
     ['https', 'HTTPS_PROXY=PLAIN no_proxy=*', false],
     ['https', 'HTTPS_PROXY=PLAIN NODE_USE_ENV_PROXY=', false],
-  ])('%s with %s uses the proxy: %s', async ([scheme, line, usesProxy], context) => {
-    const node = await required(provideNode(major), context);
+  ])('%s with %s uses the proxy: %s', async ([scheme, line, usesProxy]) => {
     for (const args of [FETCH, CLIENT, COMMAND]) {
       proxied = 0;
-      const output = await runIn(ROOT, [node, ...args], variablesOf(scheme, line));
+      const output = await runIn(ROOT, [process.execPath, ...args], variablesOf(scheme, line));
       expect([output, proxied > 0], args.join(' ')).toEqual([args === FETCH ? '' : 'granted', usesProxy]);
     }
   });
@@ -119,7 +116,6 @@ test.concurrent.for<[string, string, RegExp]>([
   ],
   ['a silent proxy', 'HTTPS_PROXY=http://ADDRESS', /^unavailable$/],
   ['an unknown certificate', 'HTTPS_PROXY=PLAIN NODE_EXTRA_CA_CERTS=', /certificate/],
-])('%s fails the call, and the program exits', async ([, line, cause], context) => {
-  const node = await required(provideNode(24), context);
-  expect(await runIn(ROOT, [node, ...CLIENT], variablesOf('https', line))).toMatch(cause);
+])('%s fails the call, and the program exits', async ([, line, cause]) => {
+  expect(await runIn(ROOT, [process.execPath, ...CLIENT], variablesOf('https', line))).toMatch(cause);
 });

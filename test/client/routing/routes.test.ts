@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { routesEvent } from '../../../src/api/transports/sockets/routes-event.ts';
 import { OpResponse } from '../../../src/client/protocol/response.ts';
@@ -24,7 +24,7 @@ const cases = fc.record({
   names: fc.array(fc.array(part, { minLength: 1 }).map((parts) => parts.join('') || 'a')),
 });
 
-test('the client finds the same slot as the server, with tags, namespaces and places', () => {
+test('the client finds the same slot as the server, with tags, namespaces and places', async () => {
   const property = fc.property(cases, ({ hashKey, namespace, hasPlaces, names }) => {
     const locator = hasPlaces
       ? new PlaceLocator(new Places(PLACES), hashKey)
@@ -41,5 +41,5 @@ test('the client finds the same slot as the server, with tags, namespaces and pl
       expect(routes.slotOfBytes(key, prefix.length, key.length - prefix.length)).toBe(slot);
     }
   });
-  fc.assert(property, { numRuns: 1_000 });
+  await fc.assert(property, { numRuns: 1_000 });
 });

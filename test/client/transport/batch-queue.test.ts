@@ -1,11 +1,11 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { BATCH_OPS_MAX } from '../../../src/client/limits.ts';
 import * as Op from '../../../src/client/protocol/ops.ts';
 import { BatchQueue } from '../../../src/client/transport/batch-queue.ts';
 import { Call } from '../../../src/client/transport/call.ts';
 
-test('each call is sent once, and the calls on one lock take effect in order, whichever batch arrives first', () => {
+test('each call is sent once, and the calls on one lock take effect in order, whichever batch arrives first', async () => {
   const step = fc.record({
     op: fc.constantFrom(Op.acquire, Op.release),
     name: fc.constantFrom(...'abc'),
@@ -36,7 +36,7 @@ test('each call is sent once, and the calls on one lock take effect in order, wh
       calls.sort((a, b) => a.name.localeCompare(b.name)).map(({ token }) => token);
     expect(byLock(executed)).toEqual(byLock(added));
   });
-  fc.assert(property);
+  await fc.assert(property);
 });
 
 test('an automatic renewal waits for no other call on its lock', () => {

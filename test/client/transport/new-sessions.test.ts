@@ -1,5 +1,5 @@
 /** The pacing of new sessions' acquires, with responses and cancellations in any order. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { NEW_ACQUIRE_MS } from '../../../src/client/limits.ts';
 import * as Op from '../../../src/client/protocol/ops.ts';
@@ -24,18 +24,18 @@ function submitAll(sizes: number[]) {
   return { pacing, calls, open: open as typeof calls };
 }
 
-test('new sessions stay within their bounds, and each acquire is sent once', () => {
+test('new sessions stay within their bounds, and each acquire is sent once', async () => {
   const sizes = fc.array(fc.nat(220), { maxLength: 5 });
-  fc.assert(
-    fc.property(sizes, fc.infiniteStream(fc.nat()), (counts, draws) => {
+  await fc.assert(
+    fc.property(sizes, fc.iterator(fc.nat(), { minLength: Infinity }), (counts, draws) => {
       const { pacing, calls, open } = submitAll(counts);
       let [ended, mostOfAll, mostOfOne] = [0, 0, 0];
       for (; open.length > 0; ended++) {
         const fresh = open.filter(({ session }) => session.responses < 100);
-        const [call] = open.splice(draws.next().value % open.length, 1);
+        const [call] = open.splice(draws.next().value! % open.length, 1);
         mostOfAll = Math.max(mostOfAll, fresh.length);
         mostOfOne = Math.max(mostOfOne, fresh.filter(({ session }) => session === call.session).length);
-        const hasResponse = draws.next().value % 5 > 0;
+        const hasResponse = draws.next().value! % 5 > 0;
         if (hasResponse) call.session.responses++;
         pacing.settle(call, hasResponse);
       }

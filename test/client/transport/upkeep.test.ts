@@ -1,5 +1,5 @@
 /** Renewals, keep-alives and releases pass new work, except on their own lock. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { UNREAD_CALLS_HARD_MAX, UNREAD_CALLS_MAX } from '../../../src/client/limits.ts';
 import * as Op from '../../../src/client/protocol/ops.ts';
@@ -31,7 +31,7 @@ test.each(Object.entries(TRANSPORTS))('upkeep has a message of its own over %s',
   expect([...messages.values()].sort()).toEqual(['a b ', 'kept released ']);
 });
 
-test('each lock keeps its order, and upkeep leaves at once, whatever the backlog', () => {
+test('each lock keeps its order, and upkeep leaves at once, whatever the backlog', async () => {
   const request = fc.tuple(
     fc.constantFrom(...UPKEEP, Op.acquire, Op.get, Op.force),
     fc.constantFrom(...NAMES),
@@ -66,7 +66,7 @@ test('each lock keeps its order, and upkeep leaves at once, whatever the backlog
       NAMES.map((name) => calls.filter((call) => call.name === name).map(({ id }) => id));
     expect(idsByLock(sent)).toEqual(idsByLock(made));
   });
-  fc.assert(property, { numRuns: 50 });
+  await fc.assert(property, { numRuns: 50 });
 });
 
 test('a burst on one lock holds back its release, but no automatic renewal', () => {

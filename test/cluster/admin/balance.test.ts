@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { balancedWeights } from '../../../src/cluster/admin/balance.ts';
 import { shardOf } from '../../../src/storage/slots/rendezvous.ts';
@@ -24,8 +24,8 @@ function unevenness(
   return (Math.max(...sums.values()) * names.length) / loads.reduce((sum, load) => sum + load, 0);
 }
 
-test('the proposed weights spread any load evenly under the actual assignment of slots', () => {
-  fc.assert(
+test('the proposed weights spread any load evenly under the actual assignment of slots', async () => {
+  await fc.assert(
     fc.property(
       fc.integer({ min: 2, max: 6 }),
       fc.integer(),

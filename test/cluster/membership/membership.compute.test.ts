@@ -1,6 +1,6 @@
 /** Properties of whole clusters of state machines. HOLDFAST_MEMBERSHIP_SEEDS sets the number of runs of each. */
 import { env } from 'node:process';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { expectRecovery, FULL_VIEW, Model, type Process, type Traits } from './model.ts';
@@ -11,13 +11,16 @@ const DECIDED_MS = LIMITS.failureTimeoutMsDefault + 600;
 const OTHER_KEY = 'the cluster keys differ';
 
 /** @param shape the least number of processes, of up to six, or exactly these */
-function always(shape: number | readonly Traits[], check: (model: Model, ...all: Process[]) => void): void {
+async function always(
+  shape: number | readonly Traits[],
+  check: (model: Model, ...all: Process[]) => void,
+): Promise<void> {
   const property = fc.property(fc.nat(), (seed) => {
     const model = new Model(seed, typeof shape === 'number' ? shape + (seed % (7 - shape)) : shape);
     check(model, ...model.processes);
     expect(model.wasAlwaysReady).toBe(true);
   });
-  fc.assert(property, { numRuns, endOnFailure: true });
+  await fc.assert(property, { numRuns, endOnFailure: true });
 }
 
 const between =

@@ -1,5 +1,5 @@
 /** Generates arbitrary valid forwards: every kind of op, with all fields that it can have. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Kind, KindFlag, Op, OpFlag } from '../../../src/platform/op.ts';
 import { NO_FORWARD } from '../../../src/cluster/peers/frame.ts';
 

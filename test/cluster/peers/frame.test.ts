@@ -1,5 +1,5 @@
 import { Buffer } from 'node:buffer';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { CODES } from '../../../src/platform/errors.ts';
 import { Op, OpFlag } from '../../../src/platform/op.ts';
@@ -62,9 +62,9 @@ function readAll(
   return all;
 }
 
-test('forwards are read as they were written, in order for each term', () => {
+test('forwards are read as they were written, in order for each term', async () => {
   const writer = new FrameWriter();
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(anyForward, { maxLength: 20 }),
       u32,
@@ -104,8 +104,8 @@ test('a waiting time is never rounded up', () => {
 });
 
 describe('a malformed frame is rejected as a whole', () => {
-  test('every truncation, unless it ends where a group does', () => {
-    fc.assert(
+  test('every truncation, unless it ends where a group does', async () => {
+    await fc.assert(
       fc.property(fc.array(anyForward, { minLength: 1, maxLength: 4 }), wantedSlots, (forwards, wanted) => {
         const frame = frameOf(forwards, wanted.length % 2 === 0 ? wanted : undefined);
         const whole = readAll(frame)!;
@@ -122,8 +122,8 @@ describe('a malformed frame is rejected as a whole', () => {
     );
   });
 
-  test('every bit flip is rejected or gives ops that lie within the frame', () => {
-    fc.assert(
+  test('every bit flip is rejected or gives ops that lie within the frame', async () => {
+    await fc.assert(
       fc.property(fc.array(anyForward, { minLength: 1, maxLength: 3 }), wantedSlots, (forwards, wanted) => {
         const frame = frameOf(forwards, wanted);
         for (let bit = 0; bit < frame.length * 8; bit++) {
@@ -137,8 +137,8 @@ describe('a malformed frame is rejected as a whole', () => {
     );
   });
 
-  test('arbitrary bytes', () => {
-    fc.assert(
+  test('arbitrary bytes', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => void readAll(Uint8Array.from(bytes))),
       { numRuns: 2_000 },
     );
@@ -226,9 +226,9 @@ describe('a malformed frame is rejected as a whole', () => {
 });
 
 describe('responses of the owner', () => {
-  test('not_owner returns the whole forward', () => {
+  test('not_owner returns the whole forward', async () => {
     const source = new ResponseBytes();
-    fc.assert(
+    await fc.assert(
       fc.property(anyForward, (one) => {
         source.reset();
         const op = opOf(one);

@@ -1,5 +1,5 @@
 import { Buffer } from 'node:buffer';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
   Acceptor,
@@ -131,9 +131,9 @@ describe('a process without the key', () => {
   });
 });
 
-test('every message that was cut, lengthened or flipped is rejected', () => {
+test('every message that was cut, lengthened or flipped is rejected', async () => {
   const steps = [0, 1, 2, 3] as const;
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.constantFrom(...steps),
       fc.nat(2_000),

@@ -1,14 +1,14 @@
 import { Buffer } from 'node:buffer';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Kind, Op, OpFlag } from '../../../src/platform/op.ts';
 import { NO_FORWARD } from '../../../src/cluster/peers/frame.ts';
 import { InFlight } from '../../../src/cluster/peers/in-flight.ts';
 import { makeOp } from './rig.ts';
 
-test('finds each forward by its id until it is removed', () => {
+test('finds each forward by its id until it is removed', async () => {
   // Each number is a step: 0–5 add a forward, others remove the forward at that position.
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.nat(9), { maxLength: 600, size: 'max' }), (steps) => {
       const inFlight = new InFlight();
       const open = new Map<number, number>();

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { CODES } from '../../../src/platform/errors.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
@@ -148,8 +148,8 @@ describe('a link that breaks', () => {
     expect(keysOf(pair.owner.taken)).not.toContain('k4');
   });
 
-  test('no forward is sent twice, whenever the link breaks', () => {
-    fc.assert(
+  test('no forward is sent twice, whenever the link breaks', async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.constantFrom('send', 'send', 'turn', 'there', 'back', 'cut', 'pass'), {
           minLength: 20,

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { CODES } from '../../../src/platform/errors.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
@@ -152,9 +152,9 @@ describe('not_owner', () => {
     expect(keysOf(sender.returned)).toEqual(['k1', 'k2']);
   });
 
-  test('requests on one slot take effect in the order in which they were sent, whatever is rejected', () => {
+  test('requests on one slot take effect in the order in which they were sent, whatever is rejected', async () => {
     const step = fc.constantFrom(...STEPS);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { minLength: 40, maxLength: 150 }), (steps) => {
         const race = new Race();
         for (const one of steps) race.step(one);

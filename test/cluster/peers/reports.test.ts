@@ -1,5 +1,5 @@
 /** Health reports and pings on a link. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { HEALTHY, type Report } from '../../../src/cluster/peers/health-report.ts';
 import { FrameReader, reportFrame } from '../../../src/cluster/peers/frame.ts';
@@ -41,7 +41,7 @@ test('a version that sends no reports gets none, because it would close the link
   expect(received(pair)).toEqual([undefined, undefined]);
 });
 
-test('a report that is cut short or has a control character is rejected', () => {
+test('a report that is cut short or has a control character is rejected', async () => {
   const frame = reportFrame(0, 0, TROUBLE);
   const isValid = (bytes: Uint8Array<ArrayBuffer>): boolean =>
     new FrameReader(16).begin(bytes, new DataView(bytes.buffer), new Op());
@@ -50,7 +50,7 @@ test('a report that is cut short or has a control character is rejected', () => 
     expect(isValid(Uint8Array.from(frame.subarray(0, at)))).toBe(false);
     expect(isValid(Uint8Array.from(frame).fill(1, at, at + 1))).toBe(false);
   });
-  fc.assert(property);
+  await fc.assert(property);
 });
 
 test('the distance to a peer does not make its responses overdue', () => {

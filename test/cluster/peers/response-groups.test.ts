@@ -1,17 +1,17 @@
 import { Buffer } from 'node:buffer';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { ResponseBytes } from '../../../src/protocol/binary/response.ts';
 import { ResponseGroups } from '../../../src/cluster/peers/response-groups.ts';
 
-test('each connection gets all of its responses with one call, in order', () => {
+test('each connection gets all of its responses with one call, in order', async () => {
   const runs = new ResponseGroups();
   const piece = fc.record({
     connection: fc.nat(5),
     size: fc.integer({ min: 1, max: 4 }),
     wanted: fc.boolean(),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(piece, { maxLength: 700, size: 'max' }), (pieces) => {
       const source = new ResponseBytes();
       const expected = new Map<number, number[]>();

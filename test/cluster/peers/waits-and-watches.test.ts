@@ -1,5 +1,5 @@
 /** Waits and watches over a link: forwards that can have interim responses. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { CODES } from '../../../src/platform/errors.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
@@ -242,9 +242,9 @@ test('attached waits don’t count towards the limit of forwards in flight', () 
   expect(inFlight.isFullFor(Kind.acquire)).toBe(true);
 });
 
-test('each forward gets one final response and is done once, whatever happens', () => {
+test('each forward gets one final response and is done once, whatever happens', async () => {
   const step = fc.tuple(fc.nat(9), fc.nat(20));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 80, size: 'max' }), (steps) => {
       const pair = Pair.up();
       let ids = 0;

@@ -1,5 +1,5 @@
 /** The wanted slots of a process, from `setWantedSlots` at one end to `peerWants` at the other. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { FrameWriter } from '../../../src/cluster/peers/frame.ts';
@@ -131,13 +131,13 @@ describe('are dropped when their socket closes', () => {
     expect([pair.cable.closedWith?.code, pair.owner.wantedTold]).toEqual([1007, 0]);
   });
 
-  test('the end of an older socket does not affect a newer one', () => {
+  test('the end of an older socket does not affect a newer one', async () => {
     const list = fc.uniqueArray(fc.integer({ min: 0, max: SLOTS - 1 }), { maxLength: 4 });
     const step = fc.oneof(
       list.map((all) => slots(...all).sort()),
       fc.constantFrom('turn', 'there', 'back', 'break', 'cut', 'pass'),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { minLength: 20, maxLength: 60 }), (steps) => {
         const pair = Pair.up();
         const { sender, network } = pair;

@@ -3,7 +3,7 @@
  * and each gets exactly one response.
  */
 import { setImmediate as turn } from 'node:timers/promises';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { SLOTS } from './model-process.ts';
 import { World } from './model-world.ts';
@@ -117,7 +117,7 @@ async function begin(): Promise<World> {
 test('requests on one lock take effect in order, and each gets exactly one response', async () => {
   const outcomes = new Map<string, number>();
   await fc.assert(
-    fc.asyncProperty(fc.integer(), fc.integer({ min: 1, max: 1_200 }), async (seed, steps) => {
+    fc.property(fc.integer(), fc.integer({ min: 1, max: 1_200 }), async (seed, steps) => {
       const world = await begin();
       const choices = new Choices(seed);
       for (let i = 0; i < steps; i++) await step(world, choices);

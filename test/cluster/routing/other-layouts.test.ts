@@ -1,6 +1,6 @@
 /** Forwards from a process that maps names to slots differently, such as one that has missed a conversion to places. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
 import { PlaceLocator, SlotLocator } from '../../../src/cluster/routing/slot-locator.ts';
 import { Kind, type Op } from '../../../src/platform/op.ts';
@@ -20,7 +20,7 @@ function forwardOf(sender: SlotLocator, name: string, namespace = ''): Op {
   return Object.assign(op, { namespaceLength: 0 });
 }
 
-test('a forward is accepted exactly if its slot is the one that this process would choose', () => {
+test('a forward is accepted exactly if its slot is the one that this process would choose', async () => {
   const senders = fc.constantFrom(
     OWN,
     WITHOUT_PLACES,
@@ -33,7 +33,7 @@ test('a forward is accepted exactly if its slot is the one that this process wou
     const [theirs, ours] = [sender, OWN].map((locator) => forwardOf(locator, start + rest, namespace));
     expect(OWN.agreesWith(theirs)).toBe(theirs.slot === ours.slot);
   });
-  fc.assert(property, { numRuns: 1_000 });
+  await fc.assert(property, { numRuns: 1_000 });
 });
 
 test('stubs, batches and listings may go to any slot', () => {

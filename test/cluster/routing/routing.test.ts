@@ -1,5 +1,5 @@
 import { setImmediate as turn } from 'node:timers/promises';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { beforeEach, expect, test } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { Kind } from '../../../src/platform/op.ts';
@@ -33,7 +33,7 @@ test('names with the same tag share a slot', async () => {
 
 test('ops wait while their slot has no owner, and are sent in order when it has one', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(fc.integer({ min: 0, max: 9 }), { maxLength: 200 }), async (names) => {
+    fc.property(fc.array(fc.integer({ min: 0, max: 9 }), { maxLength: 200 }), async (names) => {
       rig.lose(0, ALL);
       rig.sent.length = 0;
       for (const [id, name] of names.entries()) rig.submit(`lock-${name}`, id);

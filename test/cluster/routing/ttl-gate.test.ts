@@ -1,6 +1,6 @@
 /** Ops whose TTLs are not recorded yet: what they wait for, and which ops wait behind them. */
 import { setImmediate as turn } from 'node:timers/promises';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { beforeEach, expect, test } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { Kind, type Op } from '../../../src/platform/op.ts';
@@ -102,7 +102,7 @@ test('ops on one lock keep their order, and none passes before its TTL is record
     { weight: 1, arbitrary: fc.boolean() },
   );
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { maxLength: 60 }), async (steps) => {
+    fc.property(fc.array(step, { maxLength: 60 }), async (steps) => {
       rig = new Rig();
       requested = [];
       const ttls: number[] = [];

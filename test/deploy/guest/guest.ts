@@ -70,7 +70,7 @@ export class Guest {
     const outside = `cache=$(npm config get cache) registry=$(npm config get registry)
       cd ${quoted(join(this.system, 'tree'))}
       mount --bind ${quoted(this.opt)} opt; mount --bind "$cache" mnt; mount --types proc proc proc
-      chroot . env -i PATH=/usr/sbin:/usr/bin npm_config_{offline=true,audit=false,cache=/mnt,registry="$registry"} \\
+      chroot . env -i PATH=/usr/local/bin:/usr/sbin:/usr/bin npm_config_{offline=true,audit=false,cache=/mnt,registry="$registry"} \\
         bash -ec ${quoted(inside)}`;
     return this.execute('chroot', script, 'unshare', ['--mount', '--net', 'bash', '-ec', outside]);
   }

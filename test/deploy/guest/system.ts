@@ -8,7 +8,7 @@ import { provide } from '../../../src/cli/dev/programs/provisioner.ts';
 import { cached, goBuild } from '../../../src/cli/dev/programs/sources.ts';
 import { PROGRAMS } from '../../../src/cli/dev/programs/table.ts';
 import { condaForge } from '../../../harness/servers/programs/sources.ts';
-import { provideDebian } from '../image/buildah.ts';
+import { npmFolder, provideDebian, provideNodeOfImage } from '../image/buildah.ts';
 
 export const SCRIPTS = join(import.meta.dirname, 'scripts');
 
@@ -56,8 +56,9 @@ export async function provideSystem(): Promise<string> {
     await aptInstall('qemu-system-x86', 'qemu-utils', 'e2fsprogs', 'openssh-client', 'socat', 'buildah');
   const script = join(SCRIPTS, 'build-system.sh');
   const debian = await provideDebian();
-  return cachedFor('guest-system', [debian, readFileSync(script, 'utf8')], async (folder) => {
+  const node = [await provideNodeOfImage(), await npmFolder()];
+  return cachedFor('guest-system', [debian, ...node, readFileSync(script, 'utf8')], async (folder) => {
     await mustRun('cp', ['--archive', debian, 'tree'], folder);
-    await mustRun('unshare', ['--mount', 'bash', script], folder);
+    await mustRun('unshare', ['--mount', 'bash', script, ...node], folder);
   });
 }

@@ -60,6 +60,12 @@ export async function provideDebian(): Promise<string> {
   return (await provide({ title: `Debian ${DEBIAN_SUITE}`, sources: [source] })).path;
 }
 
+export const provideNodeOfImage = (): Promise<string> => provideNode(Number(NODE_MAJOR));
+
+export async function npmFolder(): Promise<string> {
+  return join(realpathSync(await outputOf('sh', '-c', 'command -v npm')), '../..');
+}
+
 async function makeStandIns(): Promise<void> {
   const debian = await provideDebian();
   const base = await buildah('from', 'scratch');
@@ -68,9 +74,11 @@ async function makeStandIns(): Promise<void> {
   await buildah('commit', '--rm', base, DEBIAN_IMAGE);
 
   const node = await buildah('from', '--pull-never', DEBIAN_IMAGE);
-  const npm = join(realpathSync(await outputOf('sh', '-c', 'command -v npm')), '../..');
-  await buildah('add', node, await provideNode(Number(NODE_MAJOR)), '/usr/local/bin/node');
-  await buildah('add', node, npm, '/usr/local/lib/npm');
+  await buildah('add', node, await provideNodeOfImage(), '/usr/local/bin/node');
+  // Like the real image, this one has the library that Node needs, and Debian's does not.
+  const atomic = (await outputOf('sh', '-c', 'ls /usr/lib/*-linux-gnu/libatomic.so.1')).split('\n')[0];
+  await buildah('add', node, realpathSync(atomic), atomic);
+  await buildah('add', node, await npmFolder(), '/usr/local/lib/npm');
   await buildah('run', CHROOT, node, 'ln', '-s', '../lib/npm/bin/npm-cli.js', '/usr/local/bin/npm');
   const settings = [
     'offline=true',

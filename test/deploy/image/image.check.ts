@@ -95,7 +95,7 @@ it.each(Object.entries(SUITES))('passes the %s tests', async (_, files) => {
     container,
     ...'node node_modules/vitest/vitest.mjs run --configLoader=native --no-cache'.split(' '),
     // Its default place is in node_modules, which is read-only here.
-    '--experimental.fsModuleCachePath=/data/vitest-modules',
+    '--fsModuleCachePath=/data/vitest-modules',
     ...files,
   );
   expect(output).toMatch(/Tests +\d+ passed \(/);

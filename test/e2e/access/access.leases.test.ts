@@ -8,7 +8,7 @@
  */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { makeKey } from '../../../src/platform/config/access/keys.ts';
 import type { Right } from '../../../src/platform/config/access/rights.ts';
@@ -268,17 +268,12 @@ describe('callers with all combinations of namespaces, prefixes and rights', () 
   test('a request is forbidden exactly if its name is not allowed, and reveals no other name', async () => {
     const ways = Object.entries(WAYS);
     await fc.assert(
-      fc.asyncProperty(
-        anyone,
-        fc.constantFrom(...ways),
-        someNames,
-        async (caller, [, [what, ask]], names) => {
-          const { statuses, text } = await ask(caller, names);
-          const expected = names.slice(0, statuses.length).map((name) => !isAllowed(caller, what, name));
-          expect(statuses.map((status) => status === FORBIDDEN)).toEqual(expected);
-          expect(leaks(caller, text, names)).toEqual([]);
-        },
-      ),
+      fc.property(anyone, fc.constantFrom(...ways), someNames, async (caller, [, [what, ask]], names) => {
+        const { statuses, text } = await ask(caller, names);
+        const expected = names.slice(0, statuses.length).map((name) => !isAllowed(caller, what, name));
+        expect(statuses.map((status) => status === FORBIDDEN)).toEqual(expected);
+        expect(leaks(caller, text, names)).toEqual([]);
+      }),
       { numRuns: 2_000 },
     );
   });
@@ -340,7 +335,7 @@ describe('callers with all combinations of namespaces, prefixes and rights', () 
           .replace('{principal}', principalOf(namespace));
       const withoutKey = await new HttpClient(server.url).call(method, targetOf('default', 'a'));
       expect(withoutKey.status).toBe(['/healthz', '/readyz'].includes(path) ? 200 : 401);
-      const property = fc.asyncProperty(anyone, someNames, async (caller, [name]) => {
+      const property = fc.property(anyone, someNames, async (caller, [name]) => {
         const isNamed = typeof more !== 'string' && 'name' in more;
         const body = typeof more === 'string' ? undefined : { ...more, ...(isNamed && { name }) };
         const headers = { 'holdfast-lock-token': TOKEN, 'holdfast-session-id': TOKEN };
@@ -390,7 +385,7 @@ describe('callers with all combinations of namespaces, prefixes and rights', () 
 
   test('an atomic batch is rejected as a whole if one name is not allowed', async () => {
     await fc.assert(
-      fc.asyncProperty(anyone, someNames, async (caller, names) => {
+      fc.property(anyone, someNames, async (caller, names) => {
         const ops = names.map((name) => ({ op: 'acquire', name }));
         const { statuses, text } = await http(caller, 'POST', '/v1/batch', { atomic: true, ops });
         const isFine = names.every((name) => isAllowed(caller, 'take', name));
@@ -405,7 +400,7 @@ describe('callers with all combinations of namespaces, prefixes and rights', () 
     'a listing of %s, and its cursors, have exactly the allowed names',
     async (listed) => {
       await fc.assert(
-        fc.asyncProperty(
+        fc.property(
           anyone,
           fc.constantFrom(...BEGINNINGS),
           fc.integer({ min: 1, max: 4 }),

@@ -4,7 +4,7 @@
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { beforeAll, describe, expect, test, vi } from 'vitest';
 import { runLoad } from '../../../loadtest/commands/load.ts';
 import { readFlags } from '../../../loadtest/options.ts';
@@ -76,7 +76,7 @@ test("for any schedule, the rate, the P95 and the verdict agree with the server'
     stalls: fc.array(period, { maxLength: 1 }),
     rejections: fc.array(period, { maxLength: 1 }),
   });
-  const property = fc.asyncProperty(drawn, async ({ profile, rate, drivers, cycle, stalls, rejections }) => {
+  const property = fc.property(drawn, async ({ profile, rate, drivers, cycle, stalls, rejections }) => {
     const script = {
       ...FAST,
       stalls,

@@ -5,7 +5,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Command } from 'commander';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { runProfiles } from '../../../loadtest/commands/slo-runs.ts';
 import { mergeOutcomes } from '../../../loadtest/merge/outcomes.ts';
@@ -149,7 +149,7 @@ const cases = fc.record<Case>({
 test("the rate, the percentiles and the verdict agree with the server's own count", async () => {
   const numRuns = Number(process.env['HOLDFAST_CALIBRATION_RUNS'] ?? 10);
   await fc.assert(
-    fc.asyncProperty(cases, async (drawn) => void (await calibrate(drawn))),
+    fc.property(cases, async (drawn) => void (await calibrate(drawn))),
     { numRuns, endOnFailure: true },
   );
 });

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { newToken, tokenText } from '../../../loadtest/clients/call.ts';
 import { Client } from '../../../loadtest/clients/client.ts';
@@ -10,9 +10,9 @@ import { Zipf } from '../../../loadtest/zipf.ts';
 import { Recorder } from '../../../loadtest/results/recorder.ts';
 import { readWorkload } from '../../../loadtest/workload.ts';
 
-test('items leave the heap in order of their due time', () => {
+test('items leave the heap in order of their due time', async () => {
   const at = fc.integer({ min: 0, max: 50 });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.option(at)), (steps) => {
       const due = new Due<number>();
       const model: number[] = [];

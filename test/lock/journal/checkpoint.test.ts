@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { CHUNK_BYTES_MIN, encodeCheckpoint, loadCheckpoint } from '../../../src/lock/journal/checkpoint.ts';
 import { readCheckpoint } from '../../../src/lock/journal/checkpoint-reader.ts';
@@ -17,8 +17,8 @@ beforeAll(() => {
 });
 
 describe('a checkpoint', () => {
-  it('restores the state', () => {
-    fc.assert(
+  it('restores the state', async () => {
+    await fc.assert(
       fc.property(history, fc.integer({ min: CHUNK_BYTES_MIN, max: 20_000 }), (steps, chunkBytes) => {
         const rig = new SlotRig();
         for (const step of steps) runStep(rig, step);
@@ -142,8 +142,8 @@ describe('a checkpoint', () => {
 });
 
 describe('a damaged checkpoint', () => {
-  it('is rejected if any byte is changed', () => {
-    fc.assert(
+  it('is rejected if any byte is changed', async () => {
+    await fc.assert(
       fc.property(fc.nat(), fc.nat(), fc.integer({ min: 1, max: 255 }), (which, where, flip) => {
         const damaged = chunks.map((chunk) => chunk.slice());
         const chunk = damaged[which % damaged.length];
@@ -227,9 +227,9 @@ describe('a damaged checkpoint', () => {
     expect(() => load([twice])).toThrow(/grants a lock that claim 1 holds/);
   });
 
-  it('is either accepted or rejected with a JournalError', () => {
+  it('is either accepted or rejected with a JournalError', async () => {
     const parts = fc.array(fc.uint8Array({ maxLength: 30 }), { minLength: 1, maxLength: 4 });
-    fc.assert(
+    await fc.assert(
       fc.property(parts, (bodies) => {
         const made = bodies.map((body, i) =>
           sealed(

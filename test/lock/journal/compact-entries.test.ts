@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { EffectList } from '../../../src/lock/journal/effect-list.ts';
 import {
@@ -50,7 +50,7 @@ const similar = fc
   .map(({ made, labels, ...values }) => ({ ...made, ...labels, ...values }));
 
 describe('a compact entry', () => {
-  it('is read as it was written, also after its effects were copied out among those of version 1', () => {
+  it('is read as it was written, also after its effects were copied out among those of version 1', async () => {
     const effects = fc.array(fc.oneof(claim, similar, similar), { maxLength: 12 });
     const property = fc.property(fc.array(fc.tuple(effects, fc.nat(3)), { maxLength: 4 }), (parts) => {
       const [full, compact] = [newWriter(new UpgradeGate()), newWriter()];
@@ -65,7 +65,7 @@ describe('a compact entry', () => {
       expect(entries.flatMap((entry) => readAll(entry))).toEqual(wanted);
       expect(copiedOut(entries).flatMap((entry) => readAll(entry))).toEqual(wanted);
     });
-    fc.assert(property, { numRuns: 200 });
+    await fc.assert(property, { numRuns: 200 });
   });
 
   it('is written only from the first entry that begins after the upgrade is final', () => {
@@ -100,7 +100,7 @@ describe('a compact entry', () => {
     expect(sizes.slice(1).flat()).toEqual([11, 11, 11, 11]);
   });
 
-  it('gives a successor and a standby the state of the owner, whenever the upgrade becomes final', () => {
+  it('gives a successor and a standby the state of the owner, whenever the upgrade becomes final', async () => {
     const histories = fc.oneof(history, richHistory(true));
     const sizes = fc.tuple(fc.constantFrom(1, 2, 64), fc.constantFrom(150, 600, 20_000));
     const property = fc.property(histories, fc.nat(10), sizes, (steps, finalAt, [cells, halfBytes]) => {
@@ -127,7 +127,7 @@ describe('a compact entry', () => {
       expect(durableState(successor)).toEqual(durableState(expected));
       expect(durableState(standby)).toEqual(durableState(expected));
     });
-    fc.assert(property, { numRuns: 200 });
+    await fc.assert(property, { numRuns: 200 });
   });
 
   const grant = [1, 5, 1, 2, 3, 4, 1, 1, 65, 66];

@@ -2,7 +2,7 @@
  * Waits, modes, sessions, batches and delays in the journal, in checkpoints and in
  * handovers: the state that is read must equal the state that was written.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { LIMITS, ttlPadMs } from '../../../src/platform/limits.ts';
 import { CHUNK_BYTES_MIN, encodeCheckpoint, loadCheckpoint } from '../../../src/lock/journal/checkpoint.ts';
@@ -37,8 +37,8 @@ function played(steps: readonly Step[]): SlotRig {
 }
 
 describe('a state that uses every lock feature', () => {
-  it('is restored by its journal, and a second replay changes nothing', () => {
-    fc.assert(
+  it('is restored by its journal, and a second replay changes nothing', async () => {
+    await fc.assert(
       fc.property(richHistory(false), (steps) => {
         const rig = played(steps);
         rig.seal();
@@ -52,8 +52,8 @@ describe('a state that uses every lock feature', () => {
     );
   });
 
-  it('is restored by any checkpoint plus entries from any earlier point, even with duplicates', () => {
-    fc.assert(
+  it('is restored by any checkpoint plus entries from any earlier point, even with duplicates', async () => {
+    await fc.assert(
       fc.property(
         richHistory(false),
         share,
@@ -70,8 +70,8 @@ describe('a state that uses every lock feature', () => {
     );
   });
 
-  it('is restored from a checkpoint with chunks of any size', () => {
-    fc.assert(
+  it('is restored from a checkpoint with chunks of any size', async () => {
+    await fc.assert(
       fc.property(richHistory(false), chunkSizes, fc.boolean(), (steps, chunkBytes, handedOver) => {
         const rig = played(steps);
         const made = encodeCheckpoint(rig.slot, chunkBytes, handedOver ? rig.now : undefined);
@@ -85,8 +85,8 @@ describe('a state that uses every lock feature', () => {
     );
   });
 
-  it('keeps its remaining times in a handover, never shorter and never above the TTL', () => {
-    fc.assert(
+  it('keeps its remaining times in a handover, never shorter and never above the TTL', async () => {
+    await fc.assert(
       fc.property(richHistory(false), (steps) => {
         const rig = played(steps);
         const next = new Slot(SLOT, ENDED_KEEP_MS);
@@ -105,8 +105,8 @@ describe('a state that uses every lock feature', () => {
     );
   });
 
-  it('restarts its times after a takeover, and schedules each timed row once', () => {
-    fc.assert(
+  it('restarts its times after a takeover, and schedules each timed row once', async () => {
+    await fc.assert(
       fc.property(richHistory(false), (steps) => {
         const rig = played(steps);
         rig.seal();

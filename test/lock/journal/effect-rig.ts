@@ -1,5 +1,5 @@
 /** Creates random effects of every kind, writes them, and reads them as plain objects. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import {
   type Effect,

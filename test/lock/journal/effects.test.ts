@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ByteReader, ByteWriter, JournalError } from '../../../src/lock/journal/codec.ts';
 import { describeEntry } from '../../../src/lock/journal/dump.ts';
@@ -7,8 +7,8 @@ import { EndReason } from '../../../src/lock/table/row-kinds.ts';
 import { claim, claimed, readAll, write } from './effect-rig.ts';
 
 describe('an entry', () => {
-  it('is read as it was written', () => {
-    fc.assert(
+  it('is read as it was written', async () => {
+    await fc.assert(
       fc.property(fc.array(claim, { minLength: 1, maxLength: 6 }), fc.nat(40), (made, headroom) => {
         const writer = new EffectWriter(headroom + 7 * EFFECT_BYTES_MAX, headroom);
         const wanted = made.map((one) => write(writer, one));
@@ -158,9 +158,9 @@ describe('a malformed entry', () => {
     expect((error as JournalError).offset).toBe(offset);
   });
 
-  it('is either accepted or rejected with a JournalError', () => {
+  it('is either accepted or rejected with a JournalError', async () => {
     const small = fc.uint8Array({ maxLength: 40 });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(small, { maxLength: 6 }), (parts) => {
         const bytes = Uint8Array.from([ENTRY_VERSION, ...parts.flatMap((part) => [...part])]);
         try {
@@ -178,8 +178,8 @@ describe('a malformed entry', () => {
     );
   });
 
-  it('is detected wherever a valid entry is truncated, and never misread', () => {
-    const made = fc.sample(claim, { numRuns: 60, seed: 7 }).map((one) => ({
+  it('is detected wherever a valid entry is truncated, and never misread', async () => {
+    const made = (await fc.sample(claim, { numRuns: 60, seed: 7 })).map((one) => ({
       ...one,
       key: one.key.slice(0, 40),
       owner: one.owner.slice(0, 9),
@@ -199,8 +199,8 @@ describe('a malformed entry', () => {
 });
 
 describe('varints', () => {
-  it('take one byte per seven bits, and round-trip', () => {
-    fc.assert(
+  it('take one byte per seven bits, and round-trip', async () => {
+    await fc.assert(
       fc.property(fc.oneof(fc.maxSafeNat(), fc.nat(0xffff_ffff), fc.nat(300)), (value) => {
         const writer = new ByteWriter(new Uint8Array(10), 0);
         writer.varint(value);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { CHUNK_BYTES_MIN, encodeCheckpoint } from '../../../src/lock/journal/checkpoint.ts';
 import { JournalError } from '../../../src/lock/journal/codec.ts';
@@ -10,9 +10,9 @@ const slotsOf = (numbers: number[]) =>
 const slots = fc.uniqueArray(fc.nat(0xffff), { maxLength: 40, size: 'max' }).map(slotsOf);
 const seqs = fc.integer({ min: 1, max: 2 ** 40 });
 
-it('holds the whole checkpoint of every slot within the size limit, or is not encoded', () => {
+it('holds the whole checkpoint of every slot within the size limit, or is not encoded', async () => {
   const outcomes = new Set<boolean>();
-  fc.assert(
+  await fc.assert(
     fc.property(seqs, slots, fc.nat(2_000), (seq, group, spare) => {
       const bytesMax = CHUNK_BYTES_MIN + spare;
       const chunks = new Map(group.map((slot) => [slot.number, encodeCheckpoint(slot, 65_536)[0]]));

@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { CHUNK_BYTES_MIN, encodeCheckpoint } from '../../../src/lock/journal/checkpoint.ts';
 import { describeCheckpoint, describeEntry } from '../../../src/lock/journal/dump.ts';
@@ -238,9 +238,9 @@ describe('docs/internals/journal.md', () => {
     ]);
   });
 
-  it('is enough to read every entry and checkpoint', () => {
+  it('is enough to read every entry and checkpoint', async () => {
     const histories = fc.oneof(history, richHistory(false), richHistory(false));
-    fc.assert(
+    await fc.assert(
       fc.property(histories, fc.boolean(), fc.boolean(), (steps, handedOver, isFinal) => {
         const rig = new SlotRig(undefined, undefined, undefined, { isFinal });
         for (const step of steps) runStep(rig, step);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { CHUNK_BYTES_MIN, encodeCheckpoint, loadCheckpoint } from '../../../src/lock/journal/checkpoint.ts';
 import { JournalError } from '../../../src/lock/journal/codec.ts';
@@ -18,8 +18,8 @@ import { NOW, playAndRestore, replay } from './checkpoint-rig.ts';
 const KEEP_ALL_MS = 1e12;
 
 describe('replay', () => {
-  it('of all entries restores the state, and a second replay changes nothing', () => {
-    fc.assert(
+  it('of all entries restores the state, and a second replay changes nothing', async () => {
+    await fc.assert(
       fc.property(history, (steps) => {
         const rig = new SlotRig(1_000, new Slot(SLOT, KEEP_ALL_MS));
         for (const step of steps) runStep(rig, step);
@@ -34,12 +34,12 @@ describe('replay', () => {
     );
   });
 
-  it('from any checkpoint restores the state, with entries from any earlier point and duplicates', () => {
+  it('from any checkpoint restores the state, with entries from any earlier point and duplicates', async () => {
     const cuts = fc.tuple(
       fc.double({ min: 0, max: 1, noNaN: true }),
       fc.double({ min: 0, max: 1, noNaN: true }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(history, cuts, fc.array(fc.nat(), { maxLength: 10 }), (steps, [cut, from], twice) => {
         const rig = new SlotRig(1_000, new Slot(SLOT, KEEP_ALL_MS));
         const copy = new Slot(SLOT, KEEP_ALL_MS);
@@ -129,7 +129,7 @@ describe('rearm', () => {
   });
 });
 
-it('effects copied out of entries restore the same state, however the list splits them', () => {
+it('effects copied out of entries restore the same state, however the list splits them', async () => {
   const property = fc.property(history, fc.integer({ min: 1, max: 60 }), (steps, times) => {
     const rig = new SlotRig(1_000, new Slot(SLOT, KEEP_ALL_MS));
     for (const step of steps) runStep(rig, step);
@@ -145,5 +145,5 @@ it('effects copied out of entries restore the same state, however the list split
     expect(replay(copy, list.entries())).toEqual({ applied: rig.slot.counter, early: 0 });
     expect(durableState(copy)).toEqual(durableState(rig.slot));
   });
-  fc.assert(property, { numRuns: 100 });
+  await fc.assert(property, { numRuns: 100 });
 });

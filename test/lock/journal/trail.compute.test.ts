@@ -1,5 +1,5 @@
 /** The records of the audit trail show who holds which lock, without the journal. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { JournalError } from '../../../src/lock/journal/codec.ts';
@@ -83,8 +83,8 @@ function holdersIn(slot: Slot): Map<number, string> {
 
 const ENDS: readonly TrailKind[] = [TrailKind.released, TrailKind.expired, TrailKind.forced];
 
-it('has a record for every effect, and yields the same holders as the state', () => {
-  fc.assert(
+it('has a record for every effect, and yields the same holders as the state', async () => {
+  await fc.assert(
     fc.property(richHistory(true), (history) => {
       const trail = new TrailWriter();
       const rig = new SlotRig(1_000, undefined, trail);
@@ -197,12 +197,12 @@ it('spreads the records of one huge effect over entries, in order', () => {
   expect(seen.map(({ isUnfinished }) => isUnfinished)).toEqual(seen.map((_, i) => i < count - 1));
 });
 
-it('rejects bytes that are not an entry, and never reads past their end', () => {
+it('rejects bytes that are not an entry, and never reads past their end', async () => {
   const trail = new TrailWriter();
   const rig = new SlotRig(1_000, undefined, trail);
   rig.run({ kind: 'acquire', name: 'a', token: 'uuid:1', mode: 'semaphore', limit: 3, owner: 'me' });
   const entry = trail.take(WALL, 0)!.slice();
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(entry.length - 1), fc.nat(255), fc.nat(entry.length), (at, byte, length) => {
       const broken = entry.slice(0, length);
       if (at < length) broken[at] = byte;

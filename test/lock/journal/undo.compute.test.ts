@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { EffectKind, readEffects } from '../../../src/lock/journal/effects.ts';
 import { replayEntry } from '../../../src/lock/journal/replay.ts';
@@ -14,10 +14,10 @@ function stateOf({ slot }: SlotRig, now: number): unknown {
   return durableState(slot);
 }
 
-it('restores the earlier state exactly, or says that it cannot', () => {
+it('restores the earlier state exactly, or says that it cannot', async () => {
   setLimits({ undoRowsMin: 0 });
   const undoneKinds = new Set<number>();
-  fc.assert(
+  await fc.assert(
     fc.property(richHistory(true), fc.integer({ min: 1, max: 12 }), (history, steps) => {
       const [rig, earlier] = [new SlotRig(), new SlotRig()];
       for (const step of history.slice(0, -steps)) for (const one of [rig, earlier]) runStep(one, step);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it, vi } from 'vitest';
 import { YoungClaims } from '../../../src/lock/journal/young-claims.ts';
 import { Slot } from '../../../src/lock/slot.ts';
@@ -26,7 +26,7 @@ function rigWithLock(counter = 0): SlotRig {
   return rig;
 }
 
-it('gives the state of an ordinary replay, whatever the size of its table and log', () => {
+it('gives the state of an ordinary replay, whatever the size of its table and log', async () => {
   const sizes = fc.tuple(fc.constantFrom(1, 2, 64), fc.constantFrom(40, 150, 600, 20_000));
   const property = fc.property(fc.oneof(history, richHistory(true)), sizes, (steps, [cells, halfBytes]) => {
     const rig = new SlotRig();
@@ -38,7 +38,7 @@ it('gives the state of an ordinary replay, whatever the size of its table and lo
     replay(expected, rig.entries);
     expect(durableState(slot)).toEqual(durableState(expected));
   });
-  fc.assert(property, { numRuns: 600 });
+  await fc.assert(property, { numRuns: 600 });
 });
 
 it('adds no row for a claim that is released soon, but remembers its token', () => {

@@ -1,5 +1,5 @@
 /** Random histories of one slot, for property tests. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { OpWords } from '../op-words.ts';
 import type { SlotRig } from '../slot-rig.ts';
 

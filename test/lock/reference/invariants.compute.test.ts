@@ -2,7 +2,7 @@
  * Checks what must never happen, whatever the rules of the machine are. It uses only
  * the journal and the times that clients were promised.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import {
   type ClaimDescription,
@@ -234,9 +234,9 @@ const PASSES_A_SILENT_WAITER = (
   ] satisfies OpWords[]
 ).map((op): Step => ({ do: 'op', op }));
 
-it('in no history does a lock have a forbidden holder, or lose a holder that may still rely on it', () => {
+it('in no history does a lock have a forbidden holder, or lose a holder that may still rely on it', async () => {
   let granted = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(richHistory(true), (steps) => {
       const watch = new Watch();
       for (const step of steps) watch.step(step);

@@ -4,7 +4,7 @@
  * them than the default.
  */
 import { isDeepStrictEqual } from 'node:util';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { holdersOf } from '../../../src/lock/lock-view.ts';
 import { drive, FEW_TOKENS, history, NAMES, richHistory, type Step, TOKENS } from './histories.ts';
@@ -169,8 +169,8 @@ function run(steps: readonly Step[], watches: boolean): Notification[] {
 }
 
 describe('random histories of plain claims', () => {
-  it('match the reference model', () => {
-    fc.assert(
+  it('match the reference model', async () => {
+    await fc.assert(
       fc.property(history, (steps) => {
         run(steps, false);
       }),
@@ -180,8 +180,8 @@ describe('random histories of plain claims', () => {
 });
 
 describe('random histories with every lock feature', () => {
-  it('match the reference model, including changes of owner', () => {
-    fc.assert(
+  it('match the reference model, including changes of owner', async () => {
+    await fc.assert(
       fc.property(richHistory(true), fc.boolean(), (steps, watches) => {
         run(steps, watches);
       }),

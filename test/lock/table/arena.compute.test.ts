@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { Arena, Arenas, SLOTS_PER_ARENA } from '../../../src/lock/table/arena.ts';
 import { ClaimTable } from '../../../src/lock/table/claim-table.ts';
@@ -129,14 +129,14 @@ describe('an arena', () => {
 });
 
 describe('tables that share an arena', () => {
-  it('do not affect each other, and reuse the memory of a disposed table', () => {
+  it('do not affect each other, and reuse the memory of a disposed table', async () => {
     const step = fc.record({
       table: fc.nat(2),
       do: fc.constantFrom('insert', 'insert', 'insert', 'remove', 'metadata', 'fill', 'empty', 'dispose'),
       key: fc.nat(399),
       size: fc.nat(64),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 200, size: 'max' }), (history) => {
         const arena = new Arena(3);
         const tables = [0, 1, 2].map(() => new TablePair(null, arena));

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ClaimTable } from '../../../src/lock/table/claim-table.ts';
 import { MODE_UNIT, RowFlag } from '../../../src/lock/table/row-kinds.ts';
@@ -125,7 +125,7 @@ describe('a row', () => {
 });
 
 describe('a table', () => {
-  it('behaves like a Map under random operations', () => {
+  it('behaves like a Map under random operations', async () => {
     const hash = fc.constantFrom(0, 1, 0x8000_0000, 0xffff_ffff);
     const insert = fc.record({ do: fc.constant('insert' as const), key: fc.nat(399), size: fc.nat(1_024) });
     const update = fc.record({
@@ -141,7 +141,7 @@ describe('a table', () => {
         size: 'max',
       },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(steps, fc.option(hash), (history, sameHash) => {
         const table = new TablePair(sameHash);
         for (const step of history) table.step(step.do, step.key, step.size);

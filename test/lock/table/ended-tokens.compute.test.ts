@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { NO_FILTER } from '../../../src/lock/table/bloom-filter.ts';
@@ -108,11 +108,11 @@ describe('ended tokens', () => {
 
   it.each([1, 2, 3])(
     'are all found while rings wrap, move and shrink at a changing rate (seed %i)',
-    (seed) => {
+    async (seed) => {
       const keepMs = 100;
       const ended = new EndedTokens(keepMs, 4);
       const live: { i: number; at: number; table: number }[] = [];
-      const rates = fc.sample(fc.constantFrom(0, 1, 3, 40), { seed, numRuns: 30 });
+      const rates = await fc.sample(fc.constantFrom(0, 1, 3, 40), { seed, numRuns: 30 });
       let i = 0;
       for (let now = 0; now < 50 * rates.length; now++) {
         for (let n = rates[Math.floor(now / 50)]; n > 0; n--, i++) {
@@ -143,14 +143,14 @@ describe('ended tokens', () => {
     }
   });
 
-  it('behave like one Map per table', () => {
+  it('behave like one Map per table', async () => {
     const step = fc.record({
       do: fc.constantFrom('add', 'add', 'has', 'wait', 'burst', 'forget', 'told'),
       i: fc.nat(50),
       table: fc.nat(2),
       ms: fc.constantFrom(0, 1, 0.25, 7_999, 8_000, 15_999.5, 16_000),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 200, size: 'max' }), (steps) => {
         const ended = new EndedTokens(KEEP_MS, 3);
         const maps = [0, 1, 2].map(() => new Map<number, number>());

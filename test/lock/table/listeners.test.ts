@@ -1,14 +1,14 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { ClaimTable } from '../../../src/lock/table/claim-table.ts';
 import { Listeners } from '../../../src/lock/table/listeners.ts';
 import type { Listener } from '../../../src/lock/waiter.ts';
 import { encoder, fields, read, source } from './table-rig.ts';
 
-test('the listener table behaves like a Map under random additions and removals', () => {
+test('the listener table behaves like a Map under random additions and removals', async () => {
   const row = fc.integer({ min: 1, max: 40 }).map((n) => n * 9);
   const step = fc.tuple(row, fc.integer({ min: 0, max: 3 }), fc.integer({ min: 1, max: 0xffff_ffff }));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 300 }), (steps) => {
       const table = new Listeners();
       const model = new Map<number, { peer: number; origin: number }>();
@@ -34,7 +34,7 @@ test('half a million listeners are found in less than quadratic time', () => {
   expect(rows.filter((row) => table.get(row)?.origin !== row)).toEqual([]);
 });
 
-test('a row keeps its listener and its metadata, in whichever order they come and go', () => {
+test('a row keeps its listener and its metadata, in whichever order they come and go', async () => {
   const listener = fc.record({ peer: fc.nat(1), origin: fc.constantFrom(0, 1, 0xffff_ffff) });
   const step = fc.oneof(listener, fc.constantFrom('', '{}', '{"a":1}'), fc.constantFrom(undefined, null));
   const property = fc.property(fc.array(step, { maxLength: 12 }), (steps) => {
@@ -58,5 +58,5 @@ test('a row keeps its listener and its metadata, in whichever order they come an
       expect({ listener: claims.listener(row), metadata: read(claims, row).metadata }).toEqual(expected);
     }
   });
-  fc.assert(property, { numRuns: 500 });
+  await fc.assert(property, { numRuns: 500 });
 });

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { RowKind } from '../../../src/lock/table/row-kinds.ts';
 import type { Slot } from '../../../src/lock/slot.ts';
@@ -38,9 +38,9 @@ const reportOf = (usage: Usage): UsageReport => ({
   namespaces: usage.namespaces.report(),
 });
 
-test('the usage of principals and namespaces stays exact in random histories', () => {
+test('the usage of principals and namespaces stays exact in random histories', async () => {
   let most = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(richHistory(false), fc.nat(10), fc.nat(10), (steps, before, uncounted) => {
       const rig = new SlotRig();
       const usage = new Usage(() => Infinity);
@@ -74,11 +74,11 @@ test('a session whose id has a zero byte counts in the default namespace', () =>
   expect([...usage.namespaces.report()]).toEqual([['', [0, 0, 1, 0]]]);
 });
 
-test('counts and limits stay with their names while thousands of names come and go', () => {
+test('counts and limits stay with their names while thousands of names come and go', async () => {
   const limitOf = (name: string): number => 1 + (name.length % 2);
   const usage = new Usage((scope, name) => (scope === 'principals' ? limitOf(name) : Infinity));
   const held = new Set<string>();
-  for (const number of fc.sample(fc.nat(9_000), { seed: 52, numRuns: 30_000 })) {
+  for (const number of await fc.sample(fc.nat(9_000), { seed: 52, numRuns: 30_000 })) {
     const name = number === 0 ? '' : String(number).padEnd(number % 65, 'é');
     select(usage, 'lock', name);
     if (usage.isAtLockLimit !== (held.has(name) && limitOf(name) === 1)) expect.fail(name);

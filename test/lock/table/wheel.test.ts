@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { TimingWheel } from '../../../src/lock/table/timing-wheel.ts';
 
@@ -88,7 +88,7 @@ describe('the wheel', () => {
     expect([more, fired]).toEqual([true, 50]);
   });
 
-  it('loses nothing and fires nothing early, whatever the times', () => {
+  it('loses nothing and fires nothing early, whatever the times', async () => {
     const delay = fc.oneof(
       fc.integer({ min: -100, max: 1_000 }),
       fc.integer({ min: 0, max: 100_000 }),
@@ -104,7 +104,7 @@ describe('the wheel', () => {
     });
     // Include start times where the tick exceeds 32 bits.
     const start = fc.constantFrom(0, 5, 167_772_150, 42_949_672_900, 21_474_836_400, 9e12);
-    fc.assert(
+    await fc.assert(
       fc.property(start, fc.array(step, { maxLength: 40, size: 'max' }), (now, steps) => {
         const timed = new TimedWheel(now);
         for (const { add, wait, budget } of steps) {
@@ -124,8 +124,8 @@ describe('the wheel', () => {
     );
   });
 
-  it('reports the next wakeup time, and no other wakeup is needed', () => {
-    fc.assert(
+  it('reports the next wakeup time, and no other wakeup is needed', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.nat(200_000), { minLength: 1, maxLength: 50 }), (delays) => {
         const timed = new TimedWheel(3);
         for (const after of delays) timed.add(3 + after);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { ConfigError } from '../../../src/platform/config/error.ts';
 import { checkPostgresFlag, checkPostgresUrl } from '../../../src/platform/config/urls/postgres-url.ts';
@@ -15,10 +15,10 @@ it('rejects a password in the flag, where other users can see it', () => {
   expect(checkPostgresFlag('postgres://u@db/audit')).toBe('postgres://u@db/audit');
 });
 
-it('rejects other addresses, and never shows a password', () => {
+it('rejects other addresses, and never shows a password', async () => {
   const scheme = fc.constantFrom('mysql', 'postgres', 'postgres ', 'http', '');
   const password = fc.stringMatching(/^[\w/@:?#%-]{0,20}$/).map((text) => `secret${text}secret`);
-  fc.assert(
+  await fc.assert(
     fc.property(scheme, password, fc.constantFrom('db', 'db:x', ''), (kind, secret, host) => {
       try {
         checkPostgresUrl(`${kind}://user:${secret}@${host}`, '--postgres');

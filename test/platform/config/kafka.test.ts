@@ -1,6 +1,5 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import zlib from 'node:zlib';
 import { describe, expect, it } from 'vitest';
 import { createAuthority } from '../../../src/cli/dev/local-authority.ts';
 import { parseBrokers, readKafka } from '../../../src/platform/config/kafka.ts';
@@ -89,12 +88,6 @@ it('accepts a client certificate only with its key', async () => {
   expect(() => readKafka(['a:1'], undefined, undefined, { keyPath: certPath })).toThrow(
     'kafka-cert is missing',
   );
-});
-
-it('accepts zstd only if Node.js supports it', () => {
-  const read = (): unknown => readKafka(['a:1'], undefined, undefined, { compression: 'zstd' });
-  if ('zstdCompressSync' in zlib) expect(read()).toMatchObject({ compression: 'zstd' });
-  else expect(read).toThrow('needs Node.js 22.15');
 });
 
 it('reads its settings from flags, and requires brokers with them', () => {

@@ -1,6 +1,6 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { ConfigError } from '../../../src/platform/config/error.ts';
 import { makeKey, readKeysFile } from '../../../src/platform/config/access/keys.ts';
@@ -64,12 +64,12 @@ describe('redact', () => {
     expect(redacted).toMatch(/^cannot use .*\*\*\*/);
   });
 
-  test('hides a key, whatever surrounds it', () => {
+  test('hides a key, whatever surrounds it', async () => {
     const property = fc.property(fc.string(), fc.string(), (before, after) => {
       const { key } = makeKey();
       expect(redact(`${before}${key}${after}`)).not.toContain(key.slice(-20));
     });
-    fc.assert(property);
+    await fc.assert(property);
   });
 
   test.each([

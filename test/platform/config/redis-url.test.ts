@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { ConfigError } from '../../../src/platform/config/error.ts';
 import { parseRedisUrl, type RedisAddress } from '../../../src/platform/config/urls/redis-url.ts';
@@ -72,9 +72,9 @@ test.each([
   expect(parseRedisUrl(url)).toBe(undefined);
 });
 
-test('preserves any user name and password', () => {
+test('preserves any user name and password', async () => {
   const text = fc.string({ unit: 'binary', maxLength: 20 });
-  fc.assert(
+  await fc.assert(
     fc.property(text, text, (username, password) => {
       const user = `${encodeURIComponent(username)}:${encodeURIComponent(password)}`;
       expect(parseRedisUrl(`redis://${user}@redis`)).toEqual({ ...PLAIN, username, password });

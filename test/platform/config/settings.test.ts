@@ -1,6 +1,6 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ConfigError } from '../../../src/platform/config/error.ts';
 import { parseRedisUrl } from '../../../src/platform/config/urls/redis-url.ts';
@@ -84,9 +84,9 @@ const GOOD: readonly [
 
 const KEY = 'a secret that several processes share';
 
-it('reads a memory limit in every usual spelling, and nothing else', () => {
+it('reads a memory limit in every usual spelling, and nothing else', async () => {
   const read = (value: string) => readSettings({ 'memory-limit': value }, {}).memoryLimitBytes;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.integer({ min: 64, max: 2 ** 22 }), (mib) => {
       for (const value of [mib, mib * 2 ** 20, `${mib}m`, `${mib} MiB`, `${mib}MB`, `${mib * 1_024}Ki`])
         expect(read(String(value))).toBe(mib * 2 ** 20);
@@ -477,10 +477,10 @@ describe('readSettings', () => {
     expect(withFile('port: wrong', { port: '1' }).port).toBe(1);
   });
 
-  it('returns settings or a one-line error for any input', () => {
+  it('returns settings or a one-line error for any input', async () => {
     const value = fc.oneof(fc.string(), fc.string({ unit: 'binary' }), fc.integer().map(String));
     const names = SETTINGS.map((row) => row.name);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.constantFrom(...names), value, fc.boolean(), (name, text, asFlag) => {
         try {
           readSettings(asFlag ? { [name]: text } : {}, asFlag ? {} : { [environmentName(name)]: text });

@@ -1,6 +1,6 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { ConfigError } from '../../../src/platform/config/error.ts';
 import { defaultShards, readShardsFile } from '../../../src/platform/config/shards.ts';
@@ -253,7 +253,7 @@ shards:
     expect(rejection(`l0: &l0 x\n${levels.join('\n')}`)).toContain('not valid YAML');
   });
 
-  it('returns a file or a one-line error for any input', () => {
+  it('returns a file or a one-line error for any input', async () => {
     const value = fc.jsonValue({ maxDepth: 4 });
     const near = fc.record(
       {
@@ -276,7 +276,7 @@ shards:
       },
       { requiredKeys: [] },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(value, near), (content) => {
         try {
           read(JSON.stringify(content));

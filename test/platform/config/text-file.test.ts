@@ -1,6 +1,6 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ConfigError } from '../../../src/platform/config/error.ts';
 import { readPem, readText } from '../../../src/platform/config/text-file.ts';
@@ -26,9 +26,9 @@ const SAVED: Readonly<Record<string, (text: string) => Buffer>> = {
 const LINE_ENDS = ['\n', '\r\n', '\r'];
 
 describe('readText', () => {
-  it('returns the same text however it was saved', () => {
+  it('returns the same text however it was saved', async () => {
     const line = fc.string({ unit: 'grapheme' }).map((text) => text.replaceAll(/[\0\r\n\ufeff]/g, ''));
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(line),
         fc.constantFrom(...Object.keys(SAVED)),
@@ -40,8 +40,8 @@ describe('readText', () => {
     );
   });
 
-  it('returns the text or a one-line error that names the file, for any bytes', () => {
-    fc.assert(
+  it('returns the text or a one-line error that names the file, for any bytes', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array(), (bytes) => {
         try {
           expect(read(bytes)).not.toMatch(/[\0\r]/);

@@ -1,14 +1,13 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { IntMap } from '../../../src/platform/tables/int-map.ts';
 
-test('behaves like a Map while it grows, empties and grows again', () => {
+test('behaves like a Map while it grows, empties and grows again', async () => {
   const map = new IntMap();
   const model = new Map<number, number>();
   for (const range of [6, 40, 30_000, 6]) {
-    for (const [i, number] of fc
-      .sample(fc.nat(range), { seed: range, numRuns: 20_000, unbiased: true })
-      .entries()) {
+    const numbers = await fc.sample(fc.noBias(fc.nat(range)), { seed: range, numRuns: 20_000 });
+    for (const [i, number] of numbers.entries()) {
       const key = (number - 3) >>> 0;
       const isDeleted = i % 3 === 0;
       if ((isDeleted ? map.delete(key) : map.get(key)) !== (model.get(key) ?? 0)) expect.fail(`key ${key}`);

@@ -1,5 +1,5 @@
 /** The spans that a collector receives for requests to a real front. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { systemClock } from '../../../src/platform/clock.ts';
 import { readTraces } from '../../../src/platform/config/traces.ts';
@@ -194,10 +194,10 @@ test('the sampled flag decides for requests with a trace context, and the ratio 
   expect(traces.begin(SAMPLED.traceparent.replace(/01$/, '00'))).toBeUndefined();
 });
 
-test('an invalid traceparent is ignored', () => {
+test('an invalid traceparent is ignored', async () => {
   const hex = (length: number) =>
     fc.string({ unit: fc.constantFrom(...'0123456789abcdef'), minLength: length, maxLength: length });
-  fc.assert(
+  await fc.assert(
     fc.property(hex(32), hex(16), fc.nat(255), (traceId, spanId, flags) => {
       const header = `00-${traceId}-${spanId}-${flags.toString(16).padStart(2, '0')}`;
       const isValid = /[^0]/.test(traceId) && /[^0]/.test(spanId);
@@ -208,7 +208,7 @@ test('an invalid traceparent is ignored', () => {
         expect(readTraceparent(wrong)).toBeUndefined();
     }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string({ unit: 'binary' }), (text) => {
       expect(readTraceparent(text)).toBeUndefined();
     }),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { appendAged, readAge } from '../../../src/protocol/binary/aged-response.ts';
 import {
@@ -39,9 +39,9 @@ function stateOf(expiresInMs: readonly number[], delayMs: number, status = 200):
   return out;
 }
 
-test('a state is relayed with its age and its remaining times', () => {
+test('a state is relayed with its age and its remaining times', async () => {
   const times = fc.array(fc.integer({ min: 1_000, max: 86_400_000 }), { maxLength: 4 });
-  fc.assert(
+  await fc.assert(
     fc.property(times, fc.nat(2_000), fc.integer({ min: 1, max: 900 }), (expiresInMs, delayMs, ageMs) => {
       const out = new ResponseBytes();
       expect(appendAged(out, stateOf(expiresInMs, delayMs), LEAD, 5, ageMs)).toBe(true);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { readJsonResponse, writeJsonResponse } from '../../../src/protocol/binary/json-response.ts';
 import {
@@ -61,8 +61,8 @@ function pageOf(
   return out;
 }
 
-test('a page survives a round trip through a response', () => {
-  fc.assert(
+test('a page survives a round trip through a response', async () => {
+  await fc.assert(
     fc.property(fc.array(entry, { maxLength: 20 }), fc.uniqueArray(slot), (entries, slots) => {
       const covered = slots.sort((a, b) => a - b);
       const out = pageOf(entries, covered);

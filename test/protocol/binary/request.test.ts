@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Kind, KindFlag, Op, OpFlag, PING, SESSION_KEY } from '../../../src/platform/op.ts';
 import { GrowingBytes } from '../../../src/protocol/bytes.ts';
@@ -20,8 +20,8 @@ test.each([
   ['nobody in particular', ANONYMOUS],
   ['somebody in a namespace', NAMED_CALLER],
   ['somebody in the default namespace', new CallerBytes({ namespace: 'default', principal: 'x' })],
-])('requests survive a round trip: %s', (_, caller) => {
-  fc.assert(
+])('requests survive a round trip: %s', async (_, caller) => {
+  await fc.assert(
     fc.property(fc.array(arbitraryRequest, { minLength: 1, maxLength: 12 }), (requests) => {
       const out = new GrowingBytes(new ArrayBuffer(8));
       for (const one of requests) write(out, one);
@@ -189,8 +189,8 @@ test('invalid UTF-8 is rejected at any position', () => {
   );
 });
 
-test('the fast and the full name check agree', () => {
-  fc.assert(
+test('the fast and the full name check agree', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ minLength: 1, maxLength: 12 }), (name) => {
       const out = new GrowingBytes();
       write(out, { ...acquire, name: 'x'.repeat(name.length) });
@@ -269,8 +269,8 @@ test('a frame whose sizes do not add up is rejected as a whole', () => {
   expect(countRequests(out.view, 15)).toBe(-1);
 });
 
-test('arbitrary bytes never crash the parser, and accepted requests are within the limits', () => {
-  fc.assert(
+test('arbitrary bytes never crash the parser, and accepted requests are within the limits', async () => {
+  await fc.assert(
     fc.property(
       fc.uint8Array({ minLength: 8, maxLength: 120 }),
       fc.integer({ min: 0, max: 15 }),
@@ -292,8 +292,8 @@ test('arbitrary bytes never crash the parser, and accepted requests are within t
   );
 });
 
-test('a mutated request never points outside its own bytes', () => {
-  fc.assert(
+test('a mutated request never points outside its own bytes', async () => {
+  await fc.assert(
     fc.property(arbitraryRequest, fc.constantFrom(ANONYMOUS, NAMED_CALLER), (one, caller) => {
       const out = new GrowingBytes();
       write(out, one);

@@ -1,10 +1,10 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { ResponseRuns, NO_RUN } from '../../../src/protocol/binary/response-runs.ts';
 
 const RUN_BYTES_MAX = 3;
 
-it('gives each connection its own responses, in order and in bounded runs', () => {
+it('gives each connection its own responses, in order and in bounded runs', async () => {
   const response = fc.record({ connection: fc.nat(1), source: fc.nat(1) });
   const runs = new ResponseRuns(RUN_BYTES_MAX);
   const property = fc.property(fc.array(response, { maxLength: 1_500, size: 'max' }), (responses) => {
@@ -22,5 +22,5 @@ it('gives each connection its own responses, in order and in bounded runs', () =
       expect(found).toEqual(added.filter((one) => one.connection === connection));
     }
   });
-  fc.assert(property, { numRuns: 20 });
+  await fc.assert(property, { numRuns: 20 });
 });

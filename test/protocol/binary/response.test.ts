@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import {
@@ -143,8 +143,8 @@ function meaning(response: OpResponse): object {
   };
 }
 
-test('consecutive responses survive a round trip', () => {
-  fc.assert(
+test('consecutive responses survive a round trip', async () => {
+  await fc.assert(
     fc.property(fc.array(anyResponse, { maxLength: 8 }), (responses) => {
       const out = new ResponseBytes(new ArrayBuffer(16));
       const starts = responses.map((response) => writeResponse(out, response));
@@ -160,8 +160,8 @@ test('consecutive responses survive a round trip', () => {
   );
 });
 
-test('a truncated response, or one with trailing bytes, is rejected', () => {
-  fc.assert(
+test('a truncated response, or one with trailing bytes, is rejected', async () => {
+  await fc.assert(
     fc.property(anyResponse, fc.nat(), (response, cut) => {
       const out = new ResponseBytes();
       writeResponse(out, response);
@@ -180,8 +180,8 @@ test('a truncated response, or one with trailing bytes, is rejected', () => {
   );
 });
 
-test('arbitrary bytes are a response or a ProtocolError, never anything else', () => {
-  fc.assert(
+test('arbitrary bytes are a response or a ProtocolError, never anything else', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ minLength: 12, maxLength: 200 }), fc.boolean(), (bytes, sized) => {
       const buffer = new ArrayBuffer(bytes.length);
       new Uint8Array(buffer).set(bytes);
@@ -254,8 +254,8 @@ function writeHolders(out: ResponseBytes, response: OpResponse, holders: readonl
   return entries;
 }
 
-test('a state of any number of holders is read as it was written, one by one, between other responses', () => {
-  fc.assert(
+test('a state of any number of holders is read as it was written, one by one, between other responses', async () => {
+  await fc.assert(
     fc.property(fc.array(holder, { maxLength: 20 }), fc.integer({ min: 0, max: 2 }), (holders, mode) => {
       const out = new ResponseBytes(new ArrayBuffer(16));
       const response = Object.assign(new OpResponse(), {
@@ -296,8 +296,8 @@ test('a state of any number of holders is read as it was written, one by one, be
   );
 });
 
-test('both ways of writing a single holder give the same bytes', () => {
-  fc.assert(
+test('both ways of writing a single holder give the same bytes', async () => {
+  await fc.assert(
     fc.property(anyResponse, (given) => {
       const state = Object.assign(given, { sections: Section.state });
       const [whole, stepwise] = [new ResponseBytes(), new ResponseBytes()];
@@ -345,9 +345,9 @@ test('interim responses can be recognized without parsing them', () => {
   }
 });
 
-test('the slots of a session travel in the detail', () => {
+test('the slots of a session travel in the detail', async () => {
   const slot = fc.record({ slot: fc.integer({ min: 0, max: 65_535 }), state: fc.constantFrom(0, 1) });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(slot, { maxLength: 50 }), (slots) => {
       const detail = new ResponseBytes(new ArrayBuffer(1));
       for (const one of slots) addSessionSlot(detail, one.slot, one.state);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { isNestedDeeperThan } from '../../../src/protocol/json/depth.ts';
 
@@ -8,10 +8,10 @@ function depthOf(value: unknown): number {
     : 0;
 }
 
-test('agrees with the parsed value, whatever its strings contain', () => {
+test('agrees with the parsed value, whatever its strings contain', async () => {
   const tricky = fc.string({ unit: fc.constantFrom('[', ']', '{', '}', '"', '\\', 'é') });
   const values = fc.oneof(fc.jsonValue(), fc.anything({ key: tricky, values: [tricky] }));
-  fc.assert(
+  await fc.assert(
     fc.property(values, fc.nat(4), (value, depthMax) => {
       expect(isNestedDeeperThan(Buffer.from(JSON.stringify(value)), depthMax)).toBe(
         depthOf(value) > depthMax,

@@ -1,5 +1,5 @@
 /** Compares frequent responses that are written as bytes with those that are rendered as strings. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { Kind } from '../../../src/platform/op.ts';
@@ -47,7 +47,7 @@ function written(kept: KeptRequest, response: OpResponse): string {
   return Buffer.from(out.part(0)).toString();
 }
 
-test('a frequent response is identical to the rendered one', () => {
+test('a frequent response is identical to the rendered one', async () => {
   const id = fc.oneof(number, text(8));
   const property = fc.property(id, request, fields, text(8), (clientId, asked, more, owner) => {
     const kept = new KeptRequest(clientId, false, 0);
@@ -58,7 +58,7 @@ test('a frequent response is identical to the rendered one', () => {
     expect(kept.isFrequent(response)).toBe(true);
     expect(written(kept, response)).toBe(`${head}${members && ','}${members}}`);
   });
-  fc.assert(property, { numRuns: 2_000 });
+  await fc.assert(property, { numRuns: 2_000 });
 });
 
 test('the longest response fits the buffer', () => {

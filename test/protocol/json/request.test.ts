@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { KIND_NAMES, Kind, Mode, OpFlag } from '../../../src/platform/op.ts';
 import { ANONYMOUS } from '../../../src/protocol/caller.ts';
@@ -239,7 +239,7 @@ const someFields = fc
   .uniqueArray(fc.constantFrom(...FIELDS), { maxLength: 4 })
   .chain((names) => fc.record(Object.fromEntries(names.map((name) => [name, value]))));
 
-test('bodies: the published schemas accept exactly what the parser accepts', () => {
+test('bodies: the published schemas accept exactly what the parser accepts', async () => {
   const schemas = {
     [Kind.acquire]: acquireBody,
     [Kind.renew]: renewBody,
@@ -248,7 +248,7 @@ test('bodies: the published schemas accept exactly what the parser accepts', () 
   };
   const kinds = fc.constantFrom(Kind.acquire, Kind.renew, Kind.verify, Kind.sessionOpen);
   const seen = { good: 0, bad: 0 };
-  fc.assert(
+  await fc.assert(
     fc.property(kinds, someFields, (kind, given) => {
       // The schema cannot express this: exactly one of two tokens.
       const { fencingToken, lockToken } = given as Fields;
@@ -269,9 +269,9 @@ test('bodies: the published schemas accept exactly what the parser accepts', () 
   expect(seen.bad).toBeGreaterThan(100);
 });
 
-test('batch items: the published schema accepts exactly what the parser accepts', () => {
+test('batch items: the published schema accepts exactly what the parser accepts', async () => {
   const seen = { good: 0, bad: 0 };
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom(...Object.keys(good)), someFields, fc.boolean(), (op, given, complete) => {
       const kind = KIND_NAMES.indexOf(op as (typeof KIND_NAMES)[number]);
       const fields: Fields = { op, ...(complete ? good[op] : {}), ...(given as Fields) };
@@ -289,8 +289,8 @@ test('batch items: the published schema accepts exactly what the parser accepts'
   expect(seen.bad).toBeGreaterThan(100);
 });
 
-test('no JSON value is misread or crashes the parser', () => {
-  fc.assert(
+test('no JSON value is misread or crashes the parser', async () => {
+  await fc.assert(
     fc.property(
       fc.constantFrom(...Object.keys(ofSockets)),
       fc.dictionary(fc.constantFrom(...FIELDS), fc.jsonValue()),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { CODES, type ErrorCode } from '../../../src/platform/errors.ts';
 import { Kind } from '../../../src/platform/op.ts';
@@ -62,8 +62,8 @@ function rendered(
   return JSON.parse(`{${renderOutcome(out, read, { ...request, kind })}}`);
 }
 
-test('a claim', () => {
-  fc.assert(
+test('a claim', async () => {
+  await fc.assert(
     fc.property(
       fc.string({ maxLength: 80 }),
       fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER }),

@@ -1,5 +1,5 @@
 /** The scan of ordinary JSON frames, compared with the general parser. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { Kind, type Op, OpFlag } from '../../../src/platform/op.ts';
@@ -114,9 +114,9 @@ function compare(frame: string): boolean {
   return true;
 }
 
-test('ordinary frames are scanned, with the same result as the general parser', () => {
+test('ordinary frames are scanned, with the same result as the general parser', async () => {
   const frames = fc.oneof(ordinary, fc.array(ordinary, { minLength: 1, maxLength: 9 }));
-  fc.assert(
+  await fc.assert(
     fc.property(frames, fc.constantFrom(undefined, 1), (frame, space) => {
       const text = JSON.stringify(frame, undefined, space).replaceAll('\n', '');
       expect(compare(text)).toBe(true);
@@ -125,9 +125,9 @@ test('ordinary frames are scanned, with the same result as the general parser', 
   );
 });
 
-test('other frames are left to the general parser, or give the same result', () => {
+test('other frames are left to the general parser, or give the same result', async () => {
   const frames = fc.oneof(any, fc.array(any, { maxLength: 3 })).map((frame) => JSON.stringify(frame));
-  fc.assert(
+  await fc.assert(
     fc.property(frames, fc.option(damage), (frame, change) => {
       if (change === null) return void compare(frame);
       const { at, length, text } = change;
@@ -137,7 +137,7 @@ test('other frames are left to the general parser, or give the same result', () 
   );
 });
 
-test('a truncated frame is never scanned or read past its end', () => {
+test('a truncated frame is never scanned or read past its end', async () => {
   const property = fc.property(ordinary, (request) => {
     const frame = Buffer.from(JSON.stringify(request));
     // The rest of the frame is in the buffer of the scan from now on.
@@ -145,7 +145,7 @@ test('a truncated frame is never scanned or read past its end', () => {
     for (let end = frame.length - 1; end >= 0; end--)
       expect(scan.read(frame.subarray(0, end), true)).toBe(false);
   });
-  fc.assert(property, { numRuns: 100 });
+  await fc.assert(property, { numRuns: 100 });
 });
 
 test('a frame of the largest size is scanned, and none that ends within a token', () => {
@@ -181,12 +181,12 @@ function compareBody(kind: number, body: string): boolean {
   return true;
 }
 
-test('ordinary bodies are scanned, with the same result as the general parser', () => {
+test('ordinary bodies are scanned, with the same result as the general parser', async () => {
   const fields = fc.record(
     { lockToken: token, ttlMs, owner: name, waitMs, mode },
     { requiredKeys: ['ttlMs'] },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fields, (body) => {
       expect(compareBody(Kind.acquire, JSON.stringify(body))).toBe(true);
       expect(compareBody(Kind.renew, JSON.stringify({ ttlMs: body.ttlMs }))).toBe(true);
@@ -196,13 +196,13 @@ test('ordinary bodies are scanned, with the same result as the general parser', 
   for (const kind of BODY_KINDS) expect(compareBody(kind, '')).toBe(true);
 });
 
-test('other bodies are left to the general parser, or give the same result', () => {
+test('other bodies are left to the general parser, or give the same result', async () => {
   const without = (...left: string[]) =>
     any.map((request: Fields) =>
       Object.fromEntries(Object.entries(request).filter(([key]) => !left.includes(key))),
     );
   const bodies = fc.oneof(without('op', 'id', 'name'), without('op', 'id'), without('op', 'name'));
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.constantFrom(...BODY_KINDS),
       fc.oneof(any, bodies),

@@ -2,7 +2,7 @@
  * The rules of admission, with the production limits. All rates are per ms of virtual time. HOLDFAST_OVERLOAD_RUNS sets
  * the number of random scenarios.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { Kind } from '../../../src/platform/op.ts';
@@ -376,7 +376,7 @@ describe('nothing is rejected', () => {
     expect(outcomeOf({ owners: 2, perMs: 87, callers: 2, hasGateway: false, phases }).rejected).toBe(0);
   });
 
-  it("of a load that is served in full without admission, whatever etcd's latency does", () => {
+  it("of a load that is served in full without admission, whatever etcd's latency does", async () => {
     const latencyMs = fc.oneof(fc.integer({ min: 1, max: 150 }), fc.integer({ min: 1, max: 1_500 }));
     const phase = fc.record({ ms: fc.integer({ min: 50, max: 1_500 }), latencyMs, owner: fc.nat(2) });
     const scenarios = fc.record({
@@ -396,7 +396,7 @@ describe('nothing is rejected', () => {
       expect(outcomeOf(scenario).rejected).toBe(0);
     });
     const numRuns = Number(process.env['HOLDFAST_OVERLOAD_RUNS'] ?? 30);
-    fc.assert(property, { numRuns });
+    await fc.assert(property, { numRuns });
     expect(served).toBeGreaterThan(numRuns / 2);
   });
 });

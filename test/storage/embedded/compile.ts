@@ -1,6 +1,6 @@
 /**
- * Bundles scripts in this folder for the processes and threads that tests start, because Node 20
- * cannot run TypeScript. The output is under node_modules, so that imports of packages work.
+ * Bundles scripts in this folder for the processes and threads that tests start.
+ * The output is under node_modules, so that imports of packages work.
  */
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -28,7 +28,7 @@ export function compileScript(name: string): Script {
     packages: 'external',
     platform: 'node',
     format: 'esm',
-    target: 'node20',
+    target: 'node26',
   });
   return { path, remove: () => rmSync(folder, { recursive: true }) };
 }

@@ -2,7 +2,7 @@
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { beforeAll, expect, it } from 'vitest';
 import { ConfigError } from '../../../src/platform/config/error.ts';
 import { checkDataFile, dataFileOf } from '../../../src/storage/embedded/data-file.ts';
@@ -37,7 +37,10 @@ beforeAll(async () => {
   const folder = join(root, 'sound');
   const store = openEmbeddedStore({ name: 's0', folder });
   checkDataFile(folder);
-  const transactions = fc.sample(fc.array(change, { maxLength: 60, size: 'max' }), { seed: 1, numRuns: 60 });
+  const transactions = await fc.sample(fc.array(change, { maxLength: 60, size: 'max' }), {
+    seed: 1,
+    numRuns: 60,
+  });
   transactions[30] = [{ delete: 'key/', upTo: 'key0' }];
   for (const changes of transactions) {
     await store.txn({ compares: [], changes });
@@ -86,7 +89,7 @@ it.each([0, PAGE_BYTES])('a file of %i bytes from a killed first start counts as
   await store.close();
 });
 
-it('LMDB reads and writes every damaged file that passes the check', () => {
+it('LMDB reads and writes every damaged file that passes the check', async () => {
   const sector = fc.nat(sound.length / 512 - 1).map((number) => number * 512);
   const damage = fc.oneof(
     sector.map((at) => () => sound.subarray(0, at)),
@@ -97,7 +100,7 @@ it('LMDB reads and writes every damaged file that passes the check', () => {
     ),
   );
   const passed: string[] = [];
-  const damages = fc.sample(damage, { seed: 2, numRuns: 90 });
+  const damages = await fc.sample(damage, { seed: 2, numRuns: 90 });
   for (const bytes of damages) {
     const folder = folderWith(bytes());
     try {

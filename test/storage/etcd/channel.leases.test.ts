@@ -64,7 +64,7 @@ describe.each(TRANSPORTS)('a call over %s', (_, open) => {
       const server = connect(port, '127.0.0.1');
       for (const one of [socket, server]) one.on('error', () => undefined);
       server.on('data', (bytes) => socket.write(bytes));
-      socket.on('data', (bytes) => {
+      socket.on('data', (bytes: Buffer) => {
         received.push(bytes);
         server.write(bytes);
         // Let the call start, then read nothing until it has failed.

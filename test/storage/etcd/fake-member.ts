@@ -51,7 +51,7 @@ export function startMember(
     session.on('error', () => undefined);
     onTestFinished(() => session.destroy());
   });
-  server.on('stream', (stream, headers) => {
+  server.on('stream', (stream: ServerHttp2Stream, headers) => {
     stream.on('error', () => undefined);
     if (!String(headers[':path']).endsWith('/Status')) onStream(stream, headers);
     else if (state.deniesStatus) rejectWith(stream, 7, 'etcdserver: permission denied');

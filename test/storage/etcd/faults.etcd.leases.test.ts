@@ -28,7 +28,7 @@ const PATIENCE_MS = 40_000;
 /** Each suite has its own servers and mostly waits for them, so the suites run concurrently. */
 const TOGETHER = { concurrent: true };
 /** The tests within one suite run sequentially. */
-const it = test.sequential;
+const IN_TURN = { concurrent: false };
 
 let terms = 0;
 
@@ -112,7 +112,7 @@ describe.skipIf(etcdMissing)('one member', TOGETHER, () => {
   afterEach(() => store.close());
   const chain = () => new Chain((store = openEtcdStore(shardOn(cluster)))).begin();
 
-  it('killed and started again: calls are rejected in between, then working', async () => {
+  test('killed and started again: calls are rejected in between, then working', IN_TURN, async () => {
     const c = await chain();
     expect(await c.commit()).toBe(true);
     await cluster.members[0].kill();
@@ -128,7 +128,7 @@ describe.skipIf(etcdMissing)('one member', TOGETHER, () => {
     expect((await store.get(c.termKey))?.modRevision).toBe(c.revision);
   });
 
-  it('frozen in the middle of a commit: unknown, then rejected, then working', async () => {
+  test('frozen in the middle of a commit: unknown, then rejected, then working', IN_TURN, async () => {
     const c = await chain();
     expect(await c.commit()).toBe(true);
     cluster.members[0].pause();
@@ -142,7 +142,7 @@ describe.skipIf(etcdMissing)('one member', TOGETHER, () => {
     expect((await store.get(c.termKey))?.modRevision).toBe(c.revision);
   });
 
-  it('a watch continues after a restart without losing a change', async ({ expect }) => {
+  test('a watch continues after a restart without losing a change', IN_TURN, async ({ expect }) => {
     const c = await chain();
     const seen: WatchEvent[] = [];
     const resets: Error[] = [];
@@ -166,7 +166,7 @@ describe.skipIf(etcdMissing)('one member', TOGETHER, () => {
     expect(resets).toEqual([]);
   });
 
-  it('never started: calls are rejected in time, and succeed once it is up', async () => {
+  test('never started: calls are rejected in time, and succeed once it is up', IN_TURN, async () => {
     await cluster.members[0].stop();
     store = openEtcdStore(shardOn(cluster));
     const c = new Chain(store);
@@ -197,7 +197,7 @@ describe.skipIf(etcdMissing)('three members', TOGETHER, () => {
   });
   const chain = () => new Chain((store = openEtcdStore(shardOn(cluster)))).begin();
 
-  it('the member in use is killed: the next call goes to another', async () => {
+  test('the member in use is killed: the next call goes to another', IN_TURN, async () => {
     const c = await chain();
     await c.commit();
     await cluster.members[0].kill();
@@ -206,19 +206,23 @@ describe.skipIf(etcdMissing)('three members', TOGETHER, () => {
     for (let i = 0; i < 6; i++) expect(await timed(CALL_MS, store.get(c.termKey))).toBeDefined();
   });
 
-  it('the member in use is frozen: detected by a ping, the next call goes to another', async () => {
-    const c = await chain();
-    await c.commit();
-    cluster.members[0].pause();
-    const failure = await timed(COMMIT_MS, failureOf(c.commit()));
-    expect(failure.outcome).toBe('unknown');
-    expect(failure.message).toContain('does not respond to pings');
-    await c.recover();
-    for (let i = 0; i < 5; i++) expect(await timed(COMMIT_MS, c.commit())).toBe(true);
-    for (let i = 0; i < 6; i++) expect(await timed(CALL_MS, store.get(c.termKey))).toBeDefined();
-  });
+  test(
+    'the member in use is frozen: detected by a ping, the next call goes to another',
+    IN_TURN,
+    async () => {
+      const c = await chain();
+      await c.commit();
+      cluster.members[0].pause();
+      const failure = await timed(COMMIT_MS, failureOf(c.commit()));
+      expect(failure.outcome).toBe('unknown');
+      expect(failure.message).toContain('does not respond to pings');
+      await c.recover();
+      for (let i = 0; i < 5; i++) expect(await timed(COMMIT_MS, c.commit())).toBe(true);
+      for (let i = 0; i < 6; i++) expect(await timed(CALL_MS, store.get(c.termKey))).toBeDefined();
+    },
+  );
 
-  it('without a quorum: no call succeeds or hangs; with one again, all do', async () => {
+  test('without a quorum: no call succeeds or hangs; with one again, all do', IN_TURN, async () => {
     const c = await chain();
     await c.commit();
     await Promise.all([cluster.members[1].kill(), cluster.members[2].kill()]);
@@ -231,7 +235,7 @@ describe.skipIf(etcdMissing)('three members', TOGETHER, () => {
     expect(await timed(COMMIT_MS, c.commit())).toBe(true);
   });
 
-  it('watches on a member that has lost its leader end, and report why', async ({ expect }) => {
+  test('watches on a member that has lost its leader end, and report why', IN_TURN, async ({ expect }) => {
     store = openEtcdStore({ ...shardOn(cluster), endpoints: [cluster.endpoints[0]] });
     const c = await new Chain(store).begin();
     let seen = 0;
@@ -248,7 +252,7 @@ describe.skipIf(etcdMissing)('three members', TOGETHER, () => {
     await until(() => expect(store.watchFailure?.reason).toBe('no_quorum'), { timeout: PATIENCE_MS });
   });
 
-  it('a watch on a frozen member moves to another and misses nothing', async ({ expect }) => {
+  test('a watch on a frozen member moves to another and misses nothing', IN_TURN, async ({ expect }) => {
     const c = await chain();
     const seen: number[] = [];
     const collect = (events: readonly WatchEvent[]) => seen.push(...events.map((event) => event.modRevision));
@@ -264,7 +268,7 @@ describe.skipIf(etcdMissing)('three members', TOGETHER, () => {
 });
 
 describe.skipIf(etcdMissing)('a learner among the endpoints', TOGETHER, () => {
-  it('is skipped after the voting member was briefly away', async ({ onTestFinished }) => {
+  test('is skipped after the voting member was briefly away', IN_TURN, async ({ onTestFinished }) => {
     const [client, peer, learnerClient, learnerPeer] = await freePorts(4);
     const voter = await startTestEtcd({ ports: [client, peer] });
     onTestFinished(() => voter.stop());
@@ -357,7 +361,7 @@ describe.skipIf(etcdMissing)('a connection', () => {
     await cluster?.stop();
   });
 
-  it('cut after the commit was delivered: unknown, and it did take effect', async () => {
+  test('cut after the commit was delivered: unknown, and it did take effect', IN_TURN, async () => {
     const c = await new Chain(store).begin();
     await c.commit();
     const before = c.revision;
@@ -375,26 +379,30 @@ describe.skipIf(etcdMissing)('a connection', () => {
     expect(now).toBeGreaterThan(before);
   });
 
-  it('cut again and again under load: every call ends, nothing acknowledged is missing', async () => {
-    const c = await new Chain(store).begin();
-    const cutter = setInterval(() => relay.cut(), 50);
-    const acknowledged: number[] = [];
-    const started = performance.now();
-    const enough = () => performance.now() - started > 2_000 && acknowledged.length > 10;
-    while (!enough() && performance.now() - started < 60_000) {
-      try {
-        if (await timed(COMMIT_MS, c.commit(20_000))) acknowledged.push(c.seq);
-        else c.revision = await store.confirm(c.termKey);
-      } catch {
-        c.revision = await store.confirm(c.termKey).catch(() => c.revision);
+  test(
+    'cut again and again under load: every call ends, nothing acknowledged is missing',
+    IN_TURN,
+    async () => {
+      const c = await new Chain(store).begin();
+      const cutter = setInterval(() => relay.cut(), 50);
+      const acknowledged: number[] = [];
+      const started = performance.now();
+      const enough = () => performance.now() - started > 2_000 && acknowledged.length > 10;
+      while (!enough() && performance.now() - started < 60_000) {
+        try {
+          if (await timed(COMMIT_MS, c.commit(20_000))) acknowledged.push(c.seq);
+          else c.revision = await store.confirm(c.termKey);
+        } catch {
+          c.revision = await store.confirm(c.termKey).catch(() => c.revision);
+        }
       }
-    }
-    clearInterval(cutter);
-    expect(acknowledged.length).toBeGreaterThan(10);
-    await c.recover();
-    const prefix = `holdfast/journal/${c.termKey}/`;
-    const page = await store.range(prefix, prefixEnd(prefix), { limit: 10_000, keysOnly: true });
-    const kept = new Set(page.entries.map((entry) => entry.key.slice(prefix.length)));
-    expect(acknowledged.filter((seq) => !kept.has(String(seq)))).toEqual([]);
-  });
+      clearInterval(cutter);
+      expect(acknowledged.length).toBeGreaterThan(10);
+      await c.recover();
+      const prefix = `holdfast/journal/${c.termKey}/`;
+      const page = await store.range(prefix, prefixEnd(prefix), { limit: 10_000, keysOnly: true });
+      const kept = new Set(page.entries.map((entry) => entry.key.slice(prefix.length)));
+      expect(acknowledged.filter((seq) => !kept.has(String(seq)))).toEqual([]);
+    },
+  );
 });

@@ -1,6 +1,6 @@
 /** Moves the leader between members that require a login. */
 import { writeFile } from 'node:fs/promises';
-import { createServer } from 'node:http2';
+import { createServer, type ServerHttp2Stream } from 'node:http2';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { Method } from '../../../src/storage/etcd/grpc/methods.ts';
@@ -13,7 +13,7 @@ import { listen, rejectWith, respondWith } from './fake-member.ts';
 async function startMembers() {
   const state = { leader: 2, logins: 0, forgotten: 0, isHomeStarved: false, calls: 0 };
   const start = async (id: number): Promise<string[]> => {
-    const server = createServer().on('stream', (stream, { ':path': path, token }) => {
+    const server = createServer().on('stream', (stream: ServerHttp2Stream, { ':path': path, token }) => {
       stream.on('error', () => undefined);
       if (path === Method.authenticate) return respondWith(stream, Buffer.from(`\x12\x01${++state.logins}`));
       if (id === 2 && Number(token) <= state.forgotten)

@@ -1,5 +1,5 @@
 /** Compares the messages that Holdfast encodes with the codec of etcd3. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   decodeCommit,
@@ -65,9 +65,9 @@ function expectedOp(one: Change): object {
 }
 
 describe('a commit', () => {
-  it('is decoded correctly by etcd3, wherever the entry is in its buffer', () => {
+  it('is decoded correctly by etcd3, wherever the entry is in its buffer', async () => {
     const headroom = fc.constantFrom(0, 10, 200, COMMIT_HEADROOM, COMMIT_HEADROOM + 3);
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.record({ termKey: key, journalKey: key, expectedRevision: revision }),
         bytes(400),
@@ -147,8 +147,8 @@ function kvOf(name: string, modRevision: number): object {
 }
 
 describe('responses', () => {
-  it('of a commit', () => {
-    fc.assert(
+  it('of a commit', async () => {
+    await fc.assert(
       fc.property(header, fc.boolean(), fc.integer({ min: 0, max: 5 }), (head, succeeded, puts) => {
         const responses = Array.from({ length: puts }, () => ({
           response_put: { header: { revision: head.revision } },
@@ -159,8 +159,8 @@ describe('responses', () => {
     );
   });
 
-  it('of a confirmation', () => {
-    fc.assert(
+  it('of a confirmation', async () => {
+    await fc.assert(
       fc.property(header, fc.option(revision), (head, mod) => {
         const kvs = mod === null ? [] : [kvOf('k', mod)];
         const response = RANGE.responseSerialize({
@@ -174,9 +174,9 @@ describe('responses', () => {
     );
   });
 
-  it('of a page', () => {
+  it('of a page', async () => {
     const entry = fc.record({ key, value: bytes(300), modRevision: revision });
-    fc.assert(
+    await fc.assert(
       fc.property(header, fc.array(entry, { maxLength: 5 }), fc.boolean(), (head, entries, more) => {
         const kvs = entries.map(({ key: name, value, modRevision }) => ({
           ...kvOf(name, modRevision),
@@ -190,8 +190,8 @@ describe('responses', () => {
     );
   });
 
-  it('of a keep-alive, an authentication and a status', () => {
-    fc.assert(
+  it('of a keep-alive, an authentication and a status', async () => {
+    await fc.assert(
       fc.property(header, lease, fc.nat(), key, revision, (head, ID, ttl, token, size) => {
         expect(decodeKeepAlive(KEEP_ALIVE.responseSerialize({ header: head, ID, TTL: String(ttl) }))).toBe(
           ttl,
@@ -216,9 +216,9 @@ describe('responses', () => {
     );
   });
 
-  it('with any int64 as a TTL, a size or a quota', () => {
+  it('with any int64 as a TTL, a size or a quota', async () => {
     const int64 = fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n });
-    fc.assert(
+    await fc.assert(
       fc.property(int64, (value) => {
         const number = Number(value);
         const keepAlive = KEEP_ALIVE.responseSerialize({ ID: String(value), TTL: String(value) });
@@ -244,8 +244,8 @@ describe('responses', () => {
     expect(() => decodeCommit(response)).toThrow('past 2^53');
   });
 
-  it('that are not messages end in a WireError, never in anything else', () => {
-    fc.assert(
+  it('that are not messages end in a WireError, never in anything else', async () => {
+    await fc.assert(
       fc.property(bytes(60), (any) => {
         for (const decode of [
           decodeCommit,
@@ -268,8 +268,8 @@ describe('responses', () => {
 });
 
 describe('requests', () => {
-  it('read a term key linearizably and without its value', () => {
-    fc.assert(
+  it('read a term key linearizably and without its value', async () => {
+    await fc.assert(
       fc.property(key, (termKey) => {
         const read = RANGE.requestDeserialize(messageOf([encodeConfirm(termKey)]));
         expect(read).toEqual({ key: Buffer.from(termKey), limit: '1', keys_only: true });
@@ -277,16 +277,16 @@ describe('requests', () => {
     );
   });
 
-  it('keep a lease of any id alive', () => {
-    fc.assert(
+  it('keep a lease of any id alive', async () => {
+    await fc.assert(
       fc.property(lease, (ID) => {
         expect(KEEP_ALIVE.requestDeserialize(messageOf([encodeKeepAlive(ID)]))).toEqual({ ID });
       }),
     );
   });
 
-  it('authenticate', () => {
-    fc.assert(
+  it('authenticate', async () => {
+    await fc.assert(
       fc.property(key, key, (name, password) => {
         const read = AUTHENTICATE.requestDeserialize(messageOf([encodeAuthenticate(name, password)]));
         expect(read).toEqual({ name, password });
@@ -296,8 +296,8 @@ describe('requests', () => {
 });
 
 describe('varints', () => {
-  it('survive a round trip, and have the predicted size', () => {
-    fc.assert(
+  it('survive a round trip, and have the predicted size', async () => {
+    await fc.assert(
       fc.property(revision, (value) => {
         const out = new WireWriter(new Uint8Array(10));
         out.varint(value);

@@ -1,5 +1,5 @@
 /** Compares the messages of rare calls with the codec of etcd3. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { GrpcMessages } from '../../../src/storage/etcd/http2/grpc-messages.ts';
 import { clusterOf, decodeMember, grpcPieces } from '../../../src/storage/etcd/grpc/messages.ts';
@@ -41,9 +41,9 @@ const plain = <Entry extends { value: Uint8Array | undefined }>(entries: readonl
   entries.map((entry) => ({ ...entry, value: entry.value && Uint8Array.from(entry.value) }));
 
 describe('requests', () => {
-  it('read a range', () => {
+  it('read a range', async () => {
     const range = fc.record({ key, to: key, limit: fc.nat(), revision, keysOnly: fc.boolean() });
-    fc.assert(
+    await fc.assert(
       fc.property(range, (one) => {
         expect(read('KV', 'Range', encodeRange(one))).toEqual({
           key: Buffer.from(one.key),
@@ -56,10 +56,10 @@ describe('requests', () => {
     );
   });
 
-  it('read what was written after a revision linearizably', () => {
+  it('read what was written after a revision linearizably', async () => {
     const limit = fc.integer({ min: 1, max: 10_000 });
     const after = revision.filter((number) => number < Number.MAX_SAFE_INTEGER);
-    fc.assert(
+    await fc.assert(
       fc.property(key, key, after, limit, (from, to, number, most) => {
         const request = encodeRange({ key: from, to, limit: most, afterRevision: number });
         expect(read('KV', 'Range', request)).toEqual({
@@ -72,8 +72,8 @@ describe('requests', () => {
     );
   });
 
-  it('read several keys from one member', () => {
-    fc.assert(
+  it('read several keys from one member', async () => {
+    await fc.assert(
       fc.property(fc.array(key, { minLength: 1, maxLength: 5 }), revision, (keys, at) => {
         const ranges = keys.map((one) => ({ key: one, limit: 1, revision: at, serializable: true }));
         const expected = keys.map((one) => ({
@@ -85,10 +85,10 @@ describe('requests', () => {
     );
   });
 
-  it('compare, change, and read if a comparison fails', () => {
+  it('compare, change, and read if a comparison fails', async () => {
     const compares = fc.array(fc.record({ key, modRevision: revision }), { minLength: 1, maxLength: 4 });
     const puts = fc.array(fc.record({ put: key, value, lease }), { minLength: 1, maxLength: 4 });
-    fc.assert(
+    await fc.assert(
       fc.property(
         compares,
         puts,
@@ -115,8 +115,8 @@ describe('requests', () => {
     );
   });
 
-  it('watch, compact, and manage leases and the leader', () => {
-    fc.assert(
+  it('watch, compact, and manage leases and the leader', async () => {
+    await fc.assert(
       fc.property(key, key, revision, lease, id, (from, to, at, ID, member) => {
         expect(read('Watch', 'Watch', encodeWatch(from, to, at))).toEqual({
           request_union: 'create_request',
@@ -134,8 +134,8 @@ describe('requests', () => {
 });
 
 describe('responses', () => {
-  it('of a transaction', () => {
-    fc.assert(
+  it('of a transaction', async () => {
+    await fc.assert(
       fc.property(id, revision, fc.array(keyValue, { maxLength: 4 }), (cluster, at, entries) => {
         const header = { cluster_id: String(cluster), revision: String(at) };
         const responses = entries.map((one) => ({
@@ -150,9 +150,9 @@ describe('responses', () => {
     );
   });
 
-  it('of a watch', () => {
+  it('of a watch', async () => {
     const events = fc.array(fc.tuple(keyValue, fc.boolean()), { maxLength: 5 });
-    fc.assert(
+    await fc.assert(
       fc.property(events, fc.boolean(), fc.boolean(), revision, key, (all, created, canceled, at, reason) => {
         const response = method('Watch', 'Watch').responseSerialize({
           created,
@@ -173,8 +173,8 @@ describe('responses', () => {
     );
   });
 
-  it('of a new lease and of a member', () => {
-    fc.assert(
+  it('of a new lease and of a member', async () => {
+    await fc.assert(
       fc.property(lease, key, id, id, (ID, error, member, leader) => {
         const grant = method('Lease', 'LeaseGrant').responseSerialize({ ID, TTL: '5', error });
         expect(decodeLeaseGrant(grant)).toEqual({ lease: ID, error });
@@ -185,8 +185,8 @@ describe('responses', () => {
     );
   });
 
-  it('that are not messages end in a WireError, never in anything else', () => {
-    fc.assert(
+  it('that are not messages end in a WireError, never in anything else', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 60 }), (any) => {
         for (const decode of [decodeTxn, decodeWatchResponse, decodeLeaseGrant, decodeMember, clusterOf]) {
           try {
@@ -202,9 +202,9 @@ describe('responses', () => {
 });
 
 describe('messages on a stream', () => {
-  it('are found however the stream is cut', () => {
+  it('are found however the stream is cut', async () => {
     const messages = fc.array(fc.uint8Array({ maxLength: 40 }), { maxLength: 8 });
-    fc.assert(
+    await fc.assert(
       fc.property(messages, fc.array(fc.integer({ min: 1, max: 30 }), { minLength: 1 }), (sent, cuts) => {
         const stream = Buffer.concat(sent.flatMap((one) => [...grpcPieces(one)]));
         const reader = new GrpcMessages();

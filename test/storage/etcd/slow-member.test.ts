@@ -1,5 +1,5 @@
 /** Members that respond, but late. test/network has real ones that lose packets. */
-import { createServer } from 'node:http2';
+import { createServer, type ServerHttp2Stream } from 'node:http2';
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { Method } from '../../../src/storage/etcd/grpc/methods.ts';
 import { fasterMember } from '../../../src/storage/etcd/channel/slow-member.ts';
@@ -24,7 +24,7 @@ async function startMembers(delays: Delay[]) {
   const endpoints = delays.map(async (delay, i) => {
     const calls: Record<string, number> = {};
     const header = Buffer.from([0x0a, 4, 0x10, i + 1, 0x18, i + 1, 0x20, 1]);
-    const server = createServer().on('stream', (stream, { ':path': path = '' }) => {
+    const server = createServer().on('stream', (stream: ServerHttp2Stream, { ':path': path = '' }) => {
       stream.on('error', () => undefined);
       if (path === Method.watch) {
         seen.watches.push(i + 1);

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { verified } from '../../../src/storage/etcd/maintenance/snapshot.ts';
 
@@ -14,7 +14,7 @@ function pass(bytes: Buffer, size: number): Promise<Buffer> {
 
 it('passes an intact snapshot on, and rejects a changed or truncated one', async () => {
   const inputs = [fc.uint8Array({ maxLength: 200 }), fc.integer({ min: 1, max: 80 }), fc.nat()] as const;
-  const property = fc.asyncProperty(...inputs, async (data, size, place) => {
+  const property = fc.property(...inputs, async (data, size, place) => {
     const bytes = Buffer.concat([data, createHash('sha256').update(data).digest()]);
     const at = place % bytes.length;
     expect(await pass(bytes, size)).toEqual(bytes);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   halfSipHash,
@@ -56,9 +56,9 @@ describe('HalfSipHash', () => {
     `);
   });
 
-  it('agrees with a second, plainer implementation for any key, bytes and offset', () => {
+  it('agrees with a second, plainer implementation for any key, bytes and offset', async () => {
     const word = fc.integer({ min: 0, max: 0xffffffff });
-    fc.assert(
+    await fc.assert(
       fc.property(word, word, fc.uint8Array({ maxLength: 600 }), fc.nat(64), (k0, k1, bytes, at) => {
         const placed = new Uint8Array(at + bytes.length + 7).fill(0xa5);
         placed.set(bytes, at);
@@ -137,9 +137,9 @@ describe('tagRange', () => {
     expect(tagRange(name, 0, name.length)).toBe((101 << 16) | 410);
   });
 
-  it('does what a regular expression says', () => {
+  it('does what a regular expression says', async () => {
     const text = fc.array(fc.constantFrom('{', '}', 'a', 'b', 'é'), { maxLength: 12 }).map((c) => c.join(''));
-    fc.assert(
+    await fc.assert(
       fc.property(text, (name) => {
         expect(tagOf(name)).toBe(/^[^{]*\{([^}]+)\}/.exec(name)?.[1]);
       }),

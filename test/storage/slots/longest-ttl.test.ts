@@ -1,5 +1,5 @@
 /** The TTL records must survive the loss of any one shard at any moment. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import {
@@ -68,10 +68,10 @@ class Shards {
   }
 }
 
-it('has few classes, and rounds each TTL up to its class', () => {
+it('has few classes, and rounds each TTL up to its class', async () => {
   const ttl = fc.integer({ min: LIMITS.ttlMsMin, max: LIMITS.ttlMsMax });
   const classes = new Set<number>();
-  fc.assert(
+  await fc.assert(
     fc.property(ttl, (ttlMs) => {
       classes.add(classOf(ttlMs));
       expect(classOf(ttlMs)).toBeGreaterThanOrEqual(ttlMs);
@@ -120,7 +120,7 @@ describe('a TTL is recorded', () => {
       ms: fc.constantFrom(1, 2, 3, 5, 4_000),
     });
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.integer({ min: 1, max: 1_000 }),
         fc.integer({ min: 2, max: 3 }),
         fc.array(step, { maxLength: 6 }),

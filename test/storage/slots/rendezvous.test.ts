@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { naturalLog, ownerOf, shardOf, type Candidate } from '../../../src/storage/slots/rendezvous.ts';
 
@@ -20,8 +20,8 @@ const shards = fc.uniqueArray(
 );
 
 describe('shardOf', () => {
-  it('gives two equal shards 40–60 % each', () => {
-    fc.assert(
+  it('gives two equal shards 40–60 % each', async () => {
+    await fc.assert(
       fc.property(shards, ([{ name }]) => {
         const share =
           counts(
@@ -37,8 +37,8 @@ describe('shardOf', () => {
     );
   });
 
-  it('gives shares in proportion to the weights', () => {
-    fc.assert(
+  it('gives shares in proportion to the weights', async () => {
+    await fc.assert(
       fc.property(shards, (all) => {
         const total = all.reduce((sum, shard) => sum + shard.weight, 0);
         const found = counts(homes(all));
@@ -53,8 +53,8 @@ describe('shardOf', () => {
     );
   });
 
-  it('moves slots only to a shard that joins, only from one that leaves', () => {
-    fc.assert(
+  it('moves slots only to a shard that joins, only from one that leaves', async () => {
+    await fc.assert(
       fc.property(shards, fc.integer({ min: 1, max: 1000 }), (all, weight) => {
         const joining = { name: 'joining-shard', weight };
         const before = homes(all);
@@ -67,8 +67,8 @@ describe('shardOf', () => {
     );
   });
 
-  it('moves slots only to a shard that gains weight, only from one that loses it', () => {
-    fc.assert(
+  it('moves slots only to a shard that gains weight, only from one that loses it', async () => {
+    await fc.assert(
       fc.property(shards, fc.integer({ min: 2, max: 50 }), (all, times) => {
         const heavier = all.map((shard, i) => (i === 0 ? { ...shard, weight: shard.weight * times } : shard));
         const before = homes(all);
@@ -81,8 +81,8 @@ describe('shardOf', () => {
     );
   });
 
-  it('depends on neither the order nor the unit of the weights', () => {
-    fc.assert(
+  it('depends on neither the order nor the unit of the weights', async () => {
+    await fc.assert(
       fc.property(shards, (all) => {
         const doubled = [...all].reverse().map(({ name, weight }) => ({ name, weight: weight * 2 }));
         expect(homes(doubled)).toEqual(homes(all));
@@ -138,8 +138,8 @@ function expectEven(share: number, of: number, parts: number): void {
 }
 
 describe('ownerOf', () => {
-  it('gives every term its part, whatever their ids', () => {
-    fc.assert(
+  it('gives every term its part, whatever their ids', async () => {
+    await fc.assert(
       fc.property(terms, (all) => {
         const found = counts(owners(all));
         for (const term of all) expectEven(found.get(term) ?? 0, SLOTS, all.length);
@@ -161,8 +161,8 @@ describe('ownerOf', () => {
     }
   });
 
-  it('moves only the slots that a new term wins or a departed term had', () => {
-    fc.assert(
+  it('moves only the slots that a new term wins or a departed term had', async () => {
+    await fc.assert(
       fc.property(terms, fc.stringMatching(/^[0-9a-f]{15}$/), (all, rest) => {
         const joining = `x${rest}`;
         const before = owners(all);
@@ -175,8 +175,8 @@ describe('ownerOf', () => {
     );
   });
 
-  it('does not depend on the order of the terms', () => {
-    fc.assert(
+  it('does not depend on the order of the terms', async () => {
+    await fc.assert(
       fc.property(terms, (all) => {
         expect(owners([...all].reverse())).toEqual(owners(all));
       }),
@@ -198,8 +198,8 @@ describe('ownerOf', () => {
 });
 
 describe('naturalLog', () => {
-  it('is the logarithm', () => {
-    fc.assert(
+  it('is the logarithm', async () => {
+    await fc.assert(
       fc.property(fc.double({ min: 0.5, max: 2 ** 32, noNaN: true }), (x) => {
         expect(Math.abs(naturalLog(x) - Math.log(x))).toBeLessThan(2e-14);
       }),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { isOlder } from '../../../src/storage/slots/positions.ts';
 import { nextMark, RAISE, type RestoreMark } from '../../../src/storage/slots/restore-mark.ts';
@@ -16,7 +16,7 @@ it('never runs ahead of a correct clock, so a restore without any record is abov
   expect([isOlder(now, before), isOlder(before, now)]).toEqual([false, true]);
 });
 
-it('rises with any clock while the last mark survives, also if older versions restore in between', () => {
+it('rises with any clock while the last mark survives, also if older versions restore in between', async () => {
   const clock = fc.oneof(
     fc.constant(0),
     fc.integer({ min: -9, max: 9 }).map((hours) => NOW_MS + hours * HOUR_MS),
@@ -31,7 +31,7 @@ it('rises with any clock while the last mark survives, also if older versions re
       token = counter + 1_000;
     }
   });
-  fc.assert(property, { numRuns: 300 });
+  await fc.assert(property, { numRuns: 300 });
 });
 
 it('rejects a clock that would use up the tokens', () => {

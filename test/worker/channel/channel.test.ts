@@ -1,6 +1,6 @@
 import { Buffer } from 'node:buffer';
 import { setImmediate as turn } from 'node:timers/promises';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, expect, it, vi } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { Buffers } from '../../../src/worker/channel/buffers.ts';
@@ -28,7 +28,7 @@ function connect(batchMs = 0) {
   return { main, worker, inMain, inWorker };
 }
 
-it('delivers each parcel intact, whatever its size and however many are in flight', () => {
+it('delivers each parcel intact, whatever its size and however many are in flight', async () => {
   const length = fc.oneof(fc.nat(100), fc.constantFrom(LIMITS.batchSealBytes, LIMITS.batchSealBytes + 1));
   const steps = fc.array(fc.option(length, { freq: 4 }), { maxLength: 6 * LIMITS.mailboxes, size: 'max' });
   const property = fc.property(steps, (all) => {
@@ -53,7 +53,7 @@ it('delivers each parcel intact, whatever its size and however many are in fligh
     // The boxes are free again.
     expect(sender.put(buffers.take(1), 1)).toBe(0);
   });
-  fc.assert(property);
+  await fc.assert(property);
 });
 
 it('keeps the order of all kinds of messages in both directions, also when the boxes are full', async () => {

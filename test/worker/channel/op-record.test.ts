@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { Op } from '../../../src/platform/op.ts';
 import {
@@ -35,8 +35,8 @@ function contentOf(op: Op): object {
   };
 }
 
-it('reads what was written, also when it is written again', () => {
-  fc.assert(
+it('reads what was written, also when it is written again', async () => {
+  await fc.assert(
     fc.property(fc.array(words, { minLength: 1, maxLength: 5 }), (all) => {
       const ops = all.map((one) => opOf(one));
       const batch = new BatchBytes(new ArrayBuffer(ops.reduce((sum, op) => sum + recordBytes(op), 0)));

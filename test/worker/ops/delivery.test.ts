@@ -1,5 +1,5 @@
 /** The responses of a round on their way from a worker to the connections of the front. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { CODES } from '../../../src/platform/errors.ts';
 import { Connections } from '../../../src/api/connections/connections.ts';
@@ -75,14 +75,14 @@ function padLastResponse({ responses, words, count }: Round, bytes: number): voi
 }
 
 describe('the responses of a round', () => {
-  it('arrive whole and in order, in messages that fit into shared memory', () => {
+  it('arrive whole and in order, in messages that fit into shared memory', async () => {
     const run = fc.tuple(fc.nat(CLIENTS - 1), fc.nat(300), fc.nat(2_000));
     const property = fc.property(fc.array(run), (runs) => {
       const { wanted, got, sizes } = deliver(runs);
       expect(got).toEqual(wanted);
       expect(Math.max(...sizes)).toBeLessThanOrEqual(LIMITS.batchSealBytes);
     });
-    fc.assert(property);
+    await fc.assert(property);
   });
 
   it('are one message if they are few', () => {

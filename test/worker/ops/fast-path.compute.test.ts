@@ -2,7 +2,7 @@
  * Runs the same random history on two workers, one of which has its fast path switched off.
  * Their messages, counters and stores (journal, checkpoints, audit trail) must be equal, byte for byte.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { Reason } from '../../../src/platform/metrics/general-path.ts';
@@ -254,7 +254,7 @@ describe('the fast path gives the same results as the general path', () => {
   it.each(SETUPS)('$name', async (setup) => {
     setLimits(setup.limits ?? {});
     const decided = new Map<string, number>();
-    const property = fc.asyncProperty(aHistory(setup.hasSessions), async (history) => {
+    const property = fc.property(aHistory(setup.hasSessions), async (history) => {
       expect(await run(history, setup, decided)).toEqual(await run(history, setup));
     });
     await fc.assert(property, {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Buffers } from '../../../src/worker/channel/buffers.ts';
 import { UndecidedOps } from '../../../src/worker/ops/undecided-ops.ts';
@@ -46,7 +46,7 @@ function acquiresOf(batch: number): SlotOp[] {
 }
 
 describe('undecided ops', () => {
-  it('come out unchanged, whether queued singly or as the rest of a batch', () => {
+  it('come out unchanged, whether queued singly or as the rest of a batch', async () => {
     const step = fc.record({
       do: fc.constantFrom('add', 'adopt', 'adopt', 'take', 'take', 'leave', 'expire'),
       ops: fc.integer({ min: 1, max: 9 }),
@@ -54,7 +54,7 @@ describe('undecided ops', () => {
       room: fc.constantFrom(0, 10, 500),
       late: fc.boolean(),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const undecided = new UndecidedOps(new Buffers());
         let wanted: { readonly id: number; readonly at: number }[] = [];

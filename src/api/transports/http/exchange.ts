@@ -151,7 +151,7 @@ export class Exchange {
   /** The client's end of the connection. The port is 0 if the listener doesn't report it. */
   get remoteEnd(): { readonly address: string; readonly port: number } {
     const address = Buffer.from(this.res.getRemoteAddressAsText()).toString('latin1');
-    return { address, port: this.res.getRemotePort?.() ?? 0 };
+    return { address, port: this.res.getRemotePort() };
   }
 
   /** A copy of the client's address for the audit trail. Empty if the audit trail is off. */

@@ -30,8 +30,7 @@ export interface HttpResponse {
   /** The client's IP address in 4 or 16 bytes, valid until the next call. */
   getRemoteAddress(): ArrayBuffer;
   getRemoteAddressAsText(): ArrayBuffer;
-  /** The build of uWebSockets.js for Node 20 lacks it. */
-  getRemotePort?(): number;
+  getRemotePort(): number;
   /** Calls `write` at once, and sends what it writes in one piece. */
   cork(write: () => void): void;
   /** `head`: the status, such as `200 OK`, and the header lines, separated by CRLF. Bytes are Latin-1. */

@@ -3,8 +3,7 @@
  * C library. These builds are tried in order:
  *
  *   1. an official release that the user has installed, here or in a project above
- *   2. the package uwebsockets-node20: for Node 20, with glibc 2.34 or newer on Linux
- *   3. the package @uwsjs/core: for Node 22, 24 and 26, with glibc 2.38 or newer on Linux
+ *   2. the package @uwsjs/core, which needs glibc 2.38 or newer on Linux
  */
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -39,10 +38,8 @@ interface PlugAndPlay {
 const require = createRequire(import.meta.url);
 const { platform, arch, versions, version } = process;
 const OFFICIAL = 'uWebSockets.js';
-/** Version of Node 20's interface for native modules. */
-const NODE_20_MODULES = '115';
 const ADVICE =
-  'it needs Node 20 with glibc 2.34, or Node 22, 24 or 26 with glibc 2.38 (Debian 13, Ubuntu 24.04), ' +
+  'it needs Node 26 with glibc 2.38 (Debian 13, Ubuntu 24.04), ' +
   'and an install with optional dependencies on that version of Node (npm ci)';
 
 /** @throws UnsupportedSystem when no build loads */
@@ -57,7 +54,7 @@ export function loadUwsBuild(): UwsBuild {
     throw new UnsupportedSystem(
       `${OFFICIAL} does not load on Bun ${versions['bun']}, where the server is untested; run it with Node`,
     );
-  // Read by uWS when it is loaded. The build for Node 20 ignores it: there the limit is 4 KiB.
+  // Read by uWS when it is loaded.
   process.env['UWS_HTTP_MAX_HEADERS_SIZE'] ??= String(LIMITS.headerBytesMax);
   const failures: string[] = [];
   for (const candidate of candidates()) {
@@ -85,10 +82,7 @@ export function loadUwsBuild(): UwsBuild {
 function candidates(): Candidate[] {
   // A copy that is installed under the official name as an alias has its own name in its manifest.
   const official = installed(OFFICIAL).filter(({ name }) => name === OFFICIAL);
-  if (versions.modules !== NODE_20_MODULES) return [...official, ...installed('@uwsjs/core').slice(0, 1)];
-  // Load the binary directly, because the package's entry point would fall back to a slow JavaScript version.
-  const binary = `binaries/uws_${platform}_${arch}_${NODE_20_MODULES}.node`;
-  return [...official, ...installed('uwebsockets-node20', binary).slice(0, 1)];
+  return [...official, ...installed('@uwsjs/core').slice(0, 1)];
 }
 
 /** Returns the folders in which a package may be, nearest first. */
@@ -104,14 +98,14 @@ function foldersOf(name: string): string[] {
 }
 
 /** Returns the installations of a package, nearest first. `exports` hides their manifests from `require`. */
-function installed(folderName: string, file = ''): Candidate[] {
+function installed(folderName: string): Candidate[] {
   return foldersOf(folderName).flatMap((folder) => {
     try {
       const manifest = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) as Omit<
         Candidate,
         'entry'
       >;
-      return { name: manifest.name, version: manifest.version, entry: join(folder, file) };
+      return { name: manifest.name, version: manifest.version, entry: folder };
     } catch {
       return [];
     }

@@ -7,8 +7,7 @@ const scratch = Buffer.allocUnsafeSlow(SCRATCH_BYTES);
 
 /**
  * Encodes `text` into a shared buffer that is valid until the next call, which is enough because the listener
- * copies what it is given. The listener takes no strings, since uWS sends them as Latin-1 on Node 22 and
- * later.
+ * copies what it is given. The listener takes no strings, since uWS sends them as Latin-1.
  */
 export function utf8(text: string): Uint8Array {
   if (text.length * UTF8_BYTES_MAX > SCRATCH_BYTES) return Buffer.from(text, 'utf8');

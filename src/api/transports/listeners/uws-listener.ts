@@ -108,16 +108,12 @@ export class UwsListener implements Listener {
   private addApp(): void {
     const { certificate } = this;
     const app = certificate === undefined ? this.uws.App() : createTlsApp(this.uws, certificate);
-    // The build for Node 20 has no `filter`: HTTP connections are not counted there. They end after 10 s
-    // without traffic.
-    if ('filter' in app) {
-      app.filter((res, change) => {
-        // The typings say void, but uWS passes 1 for a new connection and −1 for a closed one.
-        const isNew = Number(change) > 0;
-        this.httpSockets += isNew ? 1 : -1;
-        if (isNew && !this.admitsConnection()) res.close();
-      });
-    }
+    app.filter((res, change) => {
+      // The typings say void, but uWS passes 1 for a new connection and −1 for a closed one.
+      const isNew = Number(change) > 0;
+      this.httpSockets += isNew ? 1 : -1;
+      if (isNew && !this.admitsConnection()) res.close();
+    });
     app.any('/*', (res, request) => this.handler(res, request));
     for (const [path, route] of this.routes) this.addRoute({ app, certificate }, path, route);
     this.apps.push({ app, certificate });

@@ -2,7 +2,7 @@
  * Signed heads in S3. A sink copies them there from Kafka, and `holdfast audit verify` checks the events in
  * PostgreSQL against them.
  */
-import { addAbortSignal } from 'node:stream';
+import { addAbortSignal, type Readable } from 'node:stream';
 import { Consumer, stringDeserializers } from '@platformatic/kafka';
 import type { KafkaSettings } from '../../../platform/config/kafka.ts';
 import { LIMITS } from '../../../platform/limits.ts';
@@ -32,7 +32,8 @@ export async function archiveHeads(kafka: KafkaSettings, objects: Objects, run: 
       group: GROUP,
       newConsumer: (options) => new Consumer({ ...options, deserializers: stringDeserializers }),
       read: async ({ stream, onProgress }) => {
-        for await (const message of addAbortSignal(run.stop, stream)) {
+        addAbortSignal<Readable>(run.stop, stream);
+        for await (const message of stream) {
           await archive(objects, message.value, run.report);
           await message.commit();
           onProgress();

@@ -54,8 +54,6 @@ export class Objects {
     this.options = options;
     this.coldClass = location.storageClass ?? 'GLACIER';
     const { endpoint } = location;
-    // On Node 20 the SDK would print a notice about its own future versions, between the lines of a JSON log.
-    process.env['AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED'] ??= 'true';
     this.client = new S3Client({
       requestHandler: { connectionTimeout: S3_CONNECT_MS },
       // S3-compatible servers have one region and no per-bucket DNS names.

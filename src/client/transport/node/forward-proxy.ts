@@ -29,7 +29,7 @@ export async function openTunnel(proxy: URL, target: URL, signal: AbortSignal): 
     path: authority,
     headers: { host: authority, ...(proxy.username && { 'proxy-authorization': `Basic ${login}` }) },
     // The global agent would send this request through the proxy too.
-    agent: new module.Agent({ proxyEnv: {} } as http.AgentOptions),
+    agent: new module.Agent({ proxyEnv: {} }),
     servername: identityOf(proxy).servername,
     signal,
   });
@@ -47,26 +47,19 @@ export async function openTunnel(proxy: URL, target: URL, signal: AbortSignal): 
   }
 }
 
-/** Node gives them to its global agent when proxies are turned on, except that 24.0 to 24.4 tell only `fetch`. */
+/** Node gives them to its global agent when proxies are turned on. */
 function proxyVariables(): NodeJS.ProcessEnv | undefined {
-  if (/^24\.[0-4]\./.test(process.versions.node) && process.env['NODE_USE_ENV_PROXY']) return process.env;
   const agents = [https.globalAgent, http.globalAgent] as { options?: { proxyEnv?: NodeJS.ProcessEnv } }[];
   return agents.map((agent) => agent?.options?.proxyEnv).find(Boolean);
 }
 
-/**
- * Node doesn't export the matcher of its `fetch`, and no library can stand in for it, because it differs between
- * Node 22, 24 and 26. A test compares this one with each of them.
- */
+/** Node doesn't export the matcher of its `fetch`. A test compares this one with it. */
 function isExempt(target: URL, list: string): boolean {
-  const major = Number.parseInt(process.versions.node);
-  const plain = (name: string): string => (major < 26 ? name : name.replaceAll(/[[\]]|\.$/g, ''));
+  const plain = (name: string): string => name.replaceAll(/[[\]]|\.$/g, '');
   const host = plain(target.hostname);
   const covers = (pattern: string): boolean => {
-    if (major < 24)
-      return /^[.*]/.test(pattern) ? host.endsWith(pattern.replace(/^\*/, '')) : host === pattern;
     const suffix = pattern.replace(/^(\*?\.)?/, '.');
-    if (major >= 26 && pattern.startsWith('*')) return pattern === '*' || host.endsWith(suffix);
+    if (pattern.startsWith('*')) return pattern === '*' || host.endsWith(suffix);
     return `.${host}`.endsWith(suffix);
   };
   // An entry for another port keeps its port, and so covers no host.

@@ -2,7 +2,7 @@
  * The `issuers:` section of the keys file: identity providers whose access tokens (JWT) are accepted in
  * addition to API keys, and the rules that map claims to rights.
  */
-import { createPublicKey, type JsonWebKey } from 'node:crypto';
+import { createPublicKey, type webcrypto } from 'node:crypto';
 import { dirname } from 'node:path';
 import * as z from 'zod';
 import { LIMITS } from '../../limits.ts';
@@ -171,7 +171,7 @@ export function parsePublicKeys(content: string): PublicKeys | string {
   return usable.length === 0 ? 'has no public key that can be used' : { keys: usable };
 }
 
-function isPublicKey(key: JsonWebKey): boolean {
+function isPublicKey(key: webcrypto.JsonWebKey): boolean {
   try {
     return createPublicKey({ key, format: 'jwk' }).type === 'public';
   } catch {

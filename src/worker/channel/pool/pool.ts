@@ -14,11 +14,10 @@
  * does its I/O.
  */
 import { setImmediate as turn } from 'node:timers/promises';
-import type { ResourceLimits, TransferListItem } from 'node:worker_threads';
+import type { ResourceLimits, StructuredSerializeOptions, Transferable } from 'node:worker_threads';
 import { Piscina, queueOptionsSymbol } from 'piscina';
 import type { Quota } from '../../../platform/config/access/allowances.ts';
 import { type EvictionCause, WorkerCounters } from '../../../platform/metrics/counters.ts';
-import { endWarmUp } from '../../../platform/v8/warm-up.ts';
 import { Buffers } from '../buffers.ts';
 import { MainEnd } from '../channel.ts';
 import type { WorkerMessage, WorkerShards, WorkerStart, WorkerTask, SocketCounts } from '../messages.ts';
@@ -139,7 +138,6 @@ export class WorkerPool implements ShardFollower, SlotOwner {
   }
 
   setSuspects(suspects: ReadonlyMap<string, EvictionCause>): void {
-    endWarmUp();
     if (!this.ending) this.run(0, { kind: 'suspects', suspects }, []).catch(this.fail);
   }
 
@@ -215,7 +213,9 @@ export class WorkerPool implements ShardFollower, SlotOwner {
     }
   }
 
-  private run(worker: number, task: WorkerTask, transferList: TransferListItem[]): Promise<unknown> {
-    return this.pool.run(Object.assign(task, this.options[worker]), { transferList });
+  private run(worker: number, task: WorkerTask, transferList: Transferable[]): Promise<unknown> {
+    // Piscina passes on a list, but derives its type from the overload of `postMessage` that takes options.
+    const options = { transferList: transferList as StructuredSerializeOptions };
+    return this.pool.run(Object.assign(task, this.options[worker]), options);
   }
 }

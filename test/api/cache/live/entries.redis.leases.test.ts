@@ -1,5 +1,5 @@
 /** The scripts on a real Redis: entries never get older, in whatever order writes arrive. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { ENTRY_HEAD_BYTES, entryOf, sinceOf } from '../../../../src/api/cache/entries.ts';
 import { connectRedis, type RedisLink } from '../../../../src/api/cache/redis-link.ts';
@@ -55,7 +55,7 @@ describe.skipIf(redisMissing)('entries in Redis', () => {
       maxLength: 12,
     });
     await fc.assert(
-      fc.asyncProperty(writes, async (all) => {
+      fc.property(writes, async (all) => {
         const key = `order-${keys++}`;
         let before: Write = { revision: 0, since: 0 };
         for (const [i, one] of all.entries()) {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { findCycles } from '../../../../src/api/transports/http/handlers/cycles.ts';
 
@@ -24,7 +24,7 @@ test('a ring of 20,000 owners is one cycle', () => {
   expect(findCycles(ring).map(({ owners }) => owners.length)).toEqual([size]);
 });
 
-test('every reported cycle exists, and every group of owners that block each other has one', () => {
+test('every reported cycle exists, and every group of owners that block each other has one', async () => {
   const owner = fc.constantFrom('', 'a', 'b', 'c', 'd', 'e');
   const waiter = fc.record({
     owner,
@@ -62,6 +62,6 @@ test('every reported cycle exists, and every group of owners that block each oth
         );
     found += cycles.length;
   });
-  fc.assert(property, { seed: 1, numRuns: 1_000 });
+  await fc.assert(property, { seed: 1, numRuns: 1_000 });
   expect(found).toBeGreaterThan(50);
 });

@@ -142,8 +142,7 @@ test.each([
 
 test('unusual methods are rejected as unsupported too', async () => {
   const { text } = await raw(rig.port, 'constructor /v1/locks/a HTTP/1.1\r\nHost: x\r\n\r\n');
-  // uWS for Node 20 does not respond to methods that it doesn't know.
-  expect(text).toMatch(/^$|^HTTP\/1\.1 405/);
+  expect(text).toMatch(/^HTTP\/1\.1 405/);
 });
 
 test('origins', async () => {

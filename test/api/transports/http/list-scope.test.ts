@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { Right } from '../../../../src/platform/config/access/rights.ts';
 import { Identity } from '../../../../src/api/identity/identity.ts';
@@ -64,9 +64,9 @@ function listAll(
   }
 }
 
-test('each allowed name is listed once, and neither names nor cursors reveal a hidden name', () => {
+test('each allowed name is listed once, and neither names nor cursors reveal a hidden name', async () => {
   const word = fc.stringMatching(/^[ab/é~]{1,4}$/);
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.uniqueArray(word, { maxLength: 30 }),
       fc.option(fc.array(word, { minLength: 1, maxLength: 4 }), { nil: undefined }),

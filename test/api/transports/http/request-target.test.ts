@@ -1,22 +1,22 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { Problem } from '../../../../src/platform/errors.ts';
 import { isLiteral, percentDecode, readQuery } from '../../../../src/api/transports/http/request-target.ts';
 import { OpBuilder } from '../../../../src/protocol/json/request.ts';
 import { SOMEBODY } from '../../../protocol/building.ts';
 
-test('decodes what encodeURIComponent encodes', () => {
-  fc.assert(
+test('decodes what encodeURIComponent encodes', async () => {
+  await fc.assert(
     fc.property(fc.string({ unit: 'binary' }), (text) => {
       expect(percentDecode(encodeURIComponent(text), false)?.toString()).toBe(text);
     }),
   );
 });
 
-test('a literal name is the same lock as its bytes', () => {
+test('a literal name is the same lock as its bytes', async () => {
   const plain = fc.string({ unit: fc.constantFrom(...'a7-./~{}+ "%\\\u0001\u007fé'), maxLength: 9 });
   const longest = fc.constantFrom('x'.repeat(512), 'x'.repeat(513), '..');
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(plain, fc.string({ maxLength: 9 }), longest), (text) => {
       if (!isLiteral(text)) return;
       const [literal, bytes] = [new OpBuilder(), new OpBuilder()];
@@ -34,8 +34,8 @@ test('a literal name is the same lock as its bytes', () => {
   expect(['order-1', 'a/b', '{x}y'].map(isLiteral)).toEqual([true, true, true]);
 });
 
-test('any bytes can be named', () => {
-  fc.assert(
+test('any bytes can be named', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array(), (bytes) => {
       const encoded = [...bytes].map((byte) => `%${byte.toString(16).padStart(2, '0')}`).join('');
       expect(new Uint8Array(percentDecode(encoded, true) ?? [1])).toEqual(

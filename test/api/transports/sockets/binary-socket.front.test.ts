@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { CODES } from '../../../../src/platform/errors.ts';
 import { LIMITS } from '../../../../src/platform/limits.ts';
@@ -143,7 +143,7 @@ describe('an unreadable frame closes the socket with a reason', () => {
 });
 
 test('arbitrary frames get responses or close the socket, and never affect the next one', async () => {
-  const frames = fc.sample(fc.uint8Array({ maxLength: 200 }), 150);
+  const frames = await fc.sample(fc.uint8Array({ maxLength: 200 }), { numRuns: 150 });
   for (const [i, bytes] of frames.entries()) {
     // Half of the frames begin with a valid size, to get further in the parser.
     if (i % 2 === 0 && bytes.length >= 8)

@@ -1,5 +1,5 @@
 /** Several JSON sockets that write to one buffer. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { JsonOutbox } from '../../../../src/api/transports/sockets/json-outbox.ts';
 import type { SocketWriter } from '../../../../src/api/transports/sockets/socket-writer.ts';
@@ -24,7 +24,7 @@ function socket(): { outbox: JsonOutbox; received: Message[]; frames: () => numb
   return { outbox: new JsonOutbox(writer as SocketWriter), received, frames: () => frames };
 }
 
-test('each socket gets its own messages, in order, however they are added', () => {
+test('each socket gets its own messages, in order, however they are added', async () => {
   const step = fc.record({
     to: fc.nat(2),
     how: fc.constantFrom('add', 'begin', 'flush'),
@@ -45,7 +45,7 @@ test('each socket gets its own messages, in order, however they are added', () =
     for (const { outbox } of sockets) outbox.flush();
     expect(sockets.map(({ received }) => received)).toEqual(sent);
   });
-  fc.assert(property, { numRuns: 100 });
+  await fc.assert(property, { numRuns: 100 });
 });
 
 test('responses to an array share a frame, whether they are strings or bytes', () => {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { RequestTable } from '../../../../src/api/transports/sockets/request-table.ts';
 import { KeptRequest } from '../../../../src/protocol/json/kept-request.ts';
@@ -7,7 +7,7 @@ const CLIENT_IDS = [...Array(40).keys(), 2 ** 31 - 1, 2 ** 31, 2 ** 32, 2 ** 32 
 
 test.each([0, 2 ** 31 - 9, 2 ** 32 - 9])(
   'behaves like a Map from id %i on, and a removed id never matches again',
-  (lastId) => {
+  async (lastId) => {
     const property = fc.property(fc.array(fc.constantFrom(...CLIENT_IDS), { size: 'large' }), (steps) => {
       const table = new RequestTable();
       table['lastId'] = lastId;
@@ -29,7 +29,7 @@ test.each([0, 2 ** 31 - 9, 2 ** 32 - 9])(
       expect(new Set(table.all())).toEqual(new Set(model.values()));
       expect(table.size).toBe(model.size);
     });
-    fc.assert(property, { numRuns: 300 });
+    await fc.assert(property, { numRuns: 300 });
   },
 );
 

@@ -63,7 +63,7 @@ describe.concurrent.each(services)('%s', (_, service) => {
     const holders = [lock, await reader].map(({ fencingToken }) => ({ fencingToken, mode: 'shared' }));
     expect(await holdfast.get(name)).toMatchObject({ mode: 'shared', holders, queueLength: 1 });
     await lock.renew();
-    await Promise.all([lock.release(), (await reader).release(), writer]);
+    await Promise.all([lock.release(), reader.then((shared) => shared.release()), writer]);
     await expect(lock.downgrade()).rejects.toMatchObject({ code: 'lock_lost', reason: 'released' });
   });
 

@@ -1,11 +1,11 @@
 #!/bin/bash
 # Turns the minimal Debian in ./tree into the guest's system, and writes it to ./disk.
-# Run it in a mount namespace of its own.
+# Run it in a mount namespace of its own. Arguments: the program node, and npm's folder.
 set -euo pipefail
 tree=$PWD/tree
 
 machine='linux-image-cloud-amd64 tiny-initramfs systemd-sysv udev dbus kmod iproute2 procps openssh-server sudo'
-guide='curl nodejs npm openssl'
+guide='curl libatomic1 openssl'
 containers='docker.io docker-cli docker-compose containerd containernetworking-plugins nftables'
 stand_ins='haproxy redis-server postgresql default-jre-headless'
 install="install --yes --quiet --no-install-recommends $machine $guide $containers $stand_ins"
@@ -35,6 +35,12 @@ in_tree systemctl disable containerd docker{,.socket} haproxy postgresql redis-s
 in_tree systemctl mask getty.target timers.target systemd-logind ldconfig
 in_tree systemctl enable systemd-networkd
 umount "$tree/proc"
+
+# Debian's Node is too old. These are the paths of Node's own archive.
+put /usr/local/bin/node 755 <"$1"
+mkdir -p "$tree/usr/local/lib/node_modules"
+cp --archive "$2" "$tree/usr/local/lib/node_modules/npm"
+ln -s ../lib/node_modules/npm/bin/npm-cli.js "$tree/usr/local/bin/npm"
 
 echo guest | put /etc/hostname
 echo '127.0.0.1 localhost guest' | put /etc/hosts

@@ -43,7 +43,7 @@ export async function makeTrail(
   const old = await auditModulesOf(program);
   const nowMs = Date.now();
   const archivedDay = dayOf(nowMs - 9 * DAY_MS);
-  const trail = randomTrail(1, Date.parse(archivedDay)).slice(0, ENTRIES.all);
+  const trail = (await randomTrail(1, Date.parse(archivedDay))).slice(0, ENTRIES.all);
   for (const [, entry] of trail.slice(ENTRIES.archived)) {
     const time = new ByteWriter(entry, 1);
     for (const word of [nowMs, nowMs / 2 ** 32]) time.u32(word);

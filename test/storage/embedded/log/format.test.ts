@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import {
   BLOCK_BYTES,
@@ -38,9 +38,9 @@ it('never replays the frames of another salt, even if their revisions fit', () =
   expect(recovered(logOf([[11], [12]], MARK.salt + 1))).toEqual([]);
 });
 
-it('ignores any changed byte in the last frame, and reports one in an earlier frame', () => {
+it('ignores any changed byte in the last frame, and reports one in an earlier frame', async () => {
   const byte = fc.oneof(fc.nat(23), fc.nat(USED_BYTES - 1));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.integer({ min: 1, max: 3 }), byte, fc.integer({ min: 1, max: 255 }), (block, at, bits) => {
       const log = logOf([[11], [12], [13]]);
       log[block * BLOCK_BYTES + at] ^= bits;

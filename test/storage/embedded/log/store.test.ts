@@ -4,7 +4,7 @@ import { syncBuiltinESMExports } from 'node:module';
 import { constants, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { open } from 'lmdb';
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { until } from '../../../../harness/patience.ts';
@@ -137,7 +137,7 @@ it('puts and deletions read the same from the log, from LMDB and after a crash',
     }
     expect((await shard.get(from))?.modRevision).toBe(expected.get(from));
   };
-  const commits = fc.sample(fc.tuple(fc.array(change, { maxLength: 4 }), key), 200);
+  const commits = await fc.sample(fc.tuple(fc.array(change, { maxLength: 4 }), key), { numRuns: 200 });
   for (const [i, [changes, from]] of commits.entries()) {
     await commit('j', changes);
     for (const one of changes) {

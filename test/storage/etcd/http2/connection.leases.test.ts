@@ -4,9 +4,9 @@
  * every call.
  */
 import { createHash } from 'node:crypto';
-import { createServer, type Http2Server, type ServerHttp2Session } from 'node:http2';
+import { createServer, type Http2Server, type ServerHttp2Session, type ServerHttp2Stream } from 'node:http2';
 import type { Server } from 'node:net';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { parseEndpoint } from '../../../../src/platform/config/urls/address.ts';
 import { readAccess } from '../../../../src/storage/etcd/grpc/credentials.ts';
@@ -192,7 +192,7 @@ describe('a call', () => {
       expect(await play(openFrameConnection)).toEqual(expected);
       for (const outcome of expected) seen.add(outcome.replace(/^response .*/, 'response'));
     };
-    const property = fc.asyncProperty(script, fc.array(place, { maxLength: 4 }), run);
+    const property = fc.property(script, fc.array(place, { maxLength: 4 }), run);
     await fc.assert(property, { numRuns: 400 });
     for (const one of ['response', 'rejected not sent', 'rejected 3', 'unknown 14', 'unknown -1'])
       expect(seen).toContain(one);
@@ -312,7 +312,7 @@ async function startHasher(
     session.on('error', () => undefined);
     onSession(session);
   });
-  server.on('stream', (stream) => {
+  server.on('stream', (stream: ServerHttp2Stream) => {
     const hash = createHash('sha256');
     stream.on('error', () => undefined);
     stream.on('data', (chunk: Buffer) => hash.update(chunk));
@@ -341,7 +341,7 @@ describe('flow control', () => {
     const size = fc.oneof(fc.integer({ min: 5, max: 100 }), fc.integer({ min: 5, max: 300_000 }));
     const window = fc.oneof(fc.integer({ min: 1_000, max: 70_000 }), fc.constant(1_000_000));
     const sizes = fc.array(size, { minLength: 1, maxLength: 6 });
-    const property = fc.asyncProperty(sizes, window, window, fc.integer({ min: 1, max: 4 }), run);
+    const property = fc.property(sizes, window, window, fc.integer({ min: 1, max: 4 }), run);
     await fc.assert(property, { numRuns: 60 });
   });
 
@@ -349,7 +349,7 @@ describe('flow control', () => {
     const half = Buffer.alloc(4 * 1024 * 1024, 7);
     const prefix = Buffer.concat([Buffer.from([0]), uint32(half.length)]);
     const server = createServer();
-    server.on('stream', (stream) => {
+    server.on('stream', (stream: ServerHttp2Stream) => {
       stream.respond({ ':status': 200 });
       stream.end(Buffer.concat([prefix, half]));
     });

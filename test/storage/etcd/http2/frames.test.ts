@@ -1,5 +1,5 @@
 /** Tests frames and headers without a connection. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { FrameReader, ProtocolError } from '../../../../src/storage/etcd/http2/frames.ts';
 import { decodeHeaders, encodeHeader, encodeHeaders } from '../../../../src/storage/etcd/http2/headers.ts';
@@ -36,14 +36,17 @@ const anyFrame = fc
   .map(([type, flags, stream, payload]) => frame(type, flags, stream, Buffer.from(payload)));
 
 describe('frames', () => {
-  it('are found wherever the stream of bytes is cut', () => {
+  it('are found wherever the stream of bytes is cut', async () => {
     const run = (frames: Buffer[], places: number[]) => {
       const all = [SETTINGS, ...frames];
       expect(readAll(cut(Buffer.concat(all), places))).toEqual(all);
     };
-    fc.assert(fc.property(fc.array(anyFrame, { maxLength: 6 }), fc.array(place, { maxLength: 12 }), run), {
-      numRuns: 500,
-    });
+    await fc.assert(
+      fc.property(fc.array(anyFrame, { maxLength: 6 }), fc.array(place, { maxLength: 12 }), run),
+      {
+        numRuns: 500,
+      },
+    );
     const all = Buffer.concat([SETTINGS, frame(Type.data, 1, 1, [1, 2, 3]), frame(Type.ping, 0, 0, [])]);
     expect(readAll([...all].map((one) => Buffer.from([one])))).toHaveLength(3);
   });
@@ -78,7 +81,7 @@ describe('headers', () => {
     });
   });
 
-  it('that were encoded are decoded again, whatever their length', () => {
+  it('that were encoded are decoded again, whatever their length', async () => {
     const text = (maxLength: number) =>
       fc.uint8Array({ minLength: 1, maxLength }).map((bytes) => Buffer.from(bytes).toString('latin1'));
     const run = (name: string, value: string) => {
@@ -92,10 +95,10 @@ describe('headers', () => {
         [name]: value,
       });
     };
-    fc.assert(fc.property(text(200), text(20_000), run), { numRuns: 200 });
+    await fc.assert(fc.property(text(200), text(20_000), run), { numRuns: 200 });
   });
 
-  it('that are damaged are either decoded or rejected, and never crash the decoder', () => {
+  it('that are damaged are either decoded or rejected, and never crash the decoder', async () => {
     const good = headers({ ':status': '200', 'grpc-status': '14', 'grpc-message': 'etcdserver: no leader' });
     const run = (bytes: Uint8Array) => {
       try {
@@ -104,7 +107,7 @@ describe('headers', () => {
         expect(error).toBeInstanceOf(ProtocolError);
       }
     };
-    fc.assert(fc.property(fc.uint8Array({ maxLength: 100 }), run), { numRuns: 5_000 });
+    await fc.assert(fc.property(fc.uint8Array({ maxLength: 100 }), run), { numRuns: 5_000 });
     for (let at = 0; at < good.length; at++)
       for (const bit of [1, 64, 128]) run(good.map((b, i) => (i === at ? b ^ bit : b)));
     for (const wrong of [

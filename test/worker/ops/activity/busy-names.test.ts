@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { BusyNames, Event, type NamedLock } from '../../../../src/worker/ops/activity/busy-names.ts';
 import { Sampler } from '../../../../src/worker/ops/activity/sampler.ts';
@@ -25,13 +25,13 @@ function countsOf(names: BusyNames, event: Event, passed = 0): Map<string, numbe
 }
 
 describe('busy names', () => {
-  it('count exactly while there are few locks, in any order of events', () => {
+  it('count exactly while there are few locks, in any order of events', async () => {
     const step = fc.record({
       lock: fc.nat(60),
       event: fc.constantFrom(0, 1),
       count: fc.integer({ min: 1, max: 9 }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 300 }), (steps) => {
         const names = new BusyNames(() => 0);
         names.turn(MINUTE);

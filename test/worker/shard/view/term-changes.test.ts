@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { encodeTermRecord, termKey } from '../../../../src/storage/slots/records.ts';
 import type { ShardStore } from '../../../../src/storage/store.ts';
@@ -31,7 +31,7 @@ it('equals a complete read, for the reader and for a worker that misses some of 
   setLimits({ changedTermsMax: 3 });
   const action = fc.constantFrom('write', 'write', 'end', 'read', 'read and send', 'receiver reads');
   const steps = fc.array(fc.tuple(action, fc.constantFrom(...'abcde')), { minLength: 40, maxLength: 80 });
-  const property = fc.asyncProperty(steps, async (all) => {
+  const property = fc.property(steps, async (all) => {
     const { store, put, end } = scene();
     let [ofReader, ofReceiver] = [NO_TERMS, NO_TERMS];
     for (const [step, id] of all) {

@@ -1,5 +1,5 @@
 /** Processes with different failure timeouts, in virtual time. The test plays the fronts. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { failureTimes } from '../../../../src/platform/failure-times.ts';
 import { LIMITS } from '../../../../src/platform/limits.ts';
@@ -51,9 +51,9 @@ it('takes a lease that follows its own timeout', async () => {
   expect(await rig.until(() => suspect.term === '', 3_000, 100)).toBe(true);
 });
 
-it('has a lease of whole seconds that outlasts a pause just before a renewal', () => {
+it('has a lease of whole seconds that outlasts a pause just before a renewal', async () => {
   const timeouts = fc.integer({ min: LIMITS.failureTimeoutMsMin, max: LIMITS.failureTimeoutMsMax });
-  fc.assert(
+  await fc.assert(
     fc.property(timeouts, (timeoutMs) => {
       const { silenceMs, graceMs, leaseMs } = failureTimes(timeoutMs);
       expect(silenceMs + graceMs).toBeCloseTo(timeoutMs);
