@@ -1,9 +1,8 @@
 /** The clients still export what the last release did. */
-import { mkdtemp, readdir } from 'node:fs/promises';
-import { delimiter, join } from 'node:path';
+import { cp, mkdtemp, readdir } from 'node:fs/promises';
+import { basename, join } from 'node:path';
 import { beforeAll, expect, test } from 'vitest';
 import { ROOT } from '../../harness/servers/holdfast.ts';
-import { buildJavaProgram, JAVA_DRIVER } from '../../harness/servers/programs/java.ts';
 import { LATEST_RELEASE, provideRelease } from '../../harness/servers/release.ts';
 import { useFolder } from '../folder.ts';
 import { goMissing, javaMissing, PYTHON, pythonMissing, run } from './toolchains.ts';
@@ -71,11 +70,15 @@ async function filesIn(path: string, suffix: string): Promise<string[]> {
 }
 
 test.skipIf(javaMissing)('Java', async () => {
-  const jars = (await buildJavaProgram(JAVA_DRIVER)).split(delimiter).filter((path) => path.endsWith('.jar'));
   await expectKept(async (root) => {
-    const classes = await mkdtemp(join(folder, 'classes-'));
-    const sources = await filesIn(join(root, 'clients/java/holdfast-client/src/main/java'), '.java');
-    await run(root, ['javac', '-encoding', 'UTF-8', '-cp', jars.join(delimiter), '-d', classes, ...sources]);
+    // Each version is built with its own POM, because their dependencies differ.
+    const copy = await mkdtemp(join(folder, 'java-'));
+    await cp(join(root, 'clients/java'), copy, {
+      recursive: true,
+      filter: (path) => basename(path) !== 'target',
+    });
+    await run(copy, ['mvn', '--batch-mode', '--quiet', '-pl', 'holdfast-client', 'compile']);
+    const classes = join(copy, 'holdfast-client/target/classes');
     const page = await run(root, ['javap', '-public', ...(await filesIn(classes, '.class'))]);
     const types = page.matchAll(/^public [a-z ]+ (dev\.holdfast\.[A-Z][\w$]*).*\{\n([^}]*)/gm);
     return [...types].flatMap(([, type, members]) => members.split('\n').map((member) => type + member));

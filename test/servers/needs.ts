@@ -62,7 +62,7 @@ export const NEEDS: readonly (readonly [paths: RegExp, needs: readonly Need[]])[
   [/(kafka|release|releases)\.audit|(conformance|exports)\.clients|compare\.bench/, ['RELEASE']],
   // Without root, these tests are skipped.
   [/\.network\./, process.getuid?.() === 0 ? ['PORCUPINE', ...tools('ip', 'nft')] : []],
-  [/(conformance|table|exports)\.clients/, [() => buildJavaProgram(JAVA_DRIVER)]],
+  [/(conformance|table)\.clients/, [() => buildJavaProgram(JAVA_DRIVER)]],
   [/nginx\.etcd|commands\.bench|conformance\.clients/, ['NGINX']],
   [/(python-hosts|frameworks)\.clients/, ['PYTHON_HOSTS']],
   [/schedulers\.clients/, [...tools('supercronic'), provideNodeCron]],

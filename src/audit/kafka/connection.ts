@@ -5,7 +5,6 @@
 import { isIP } from 'node:net';
 import { isDeepStrictEqual } from 'node:util';
 import {
-  apiVersionsV3,
   type BaseOptions,
   type Broker,
   type ClusterMetadata,
@@ -13,6 +12,7 @@ import {
   type ConnectionOptions,
   type ConnectionPool,
 } from '@platformatic/kafka';
+import { apiVersionsV3 } from '@platformatic/kafka/apis';
 import { parseAddress } from '../../platform/config/urls/address.ts';
 import type { KafkaLogin, KafkaSettings } from '../../platform/config/kafka.ts';
 import { LIMITS } from '../../platform/limits.ts';

@@ -1,16 +1,7 @@
 /** Kafka's Produce request for record batches that are already encoded. The library parses the response. */
 import type { Buffer } from 'node:buffer';
-import {
-  type Connection,
-  createAPI,
-  produceV7,
-  produceV8,
-  produceV9,
-  produceV10,
-  produceV11,
-  ResponseError,
-  Writer,
-} from '@platformatic/kafka';
+import { type Connection, createAPI, ResponseError, Writer } from '@platformatic/kafka';
+import { produceV7, produceV8, produceV9, produceV10, produceV11 } from '@platformatic/kafka/apis';
 import { LIMITS } from '../../platform/limits.ts';
 
 const PRODUCE = 0;

@@ -2,16 +2,8 @@
  * Checks Kafka's brokers, topics and consumer groups. It uses single requests, because a producer or consumer
  * would create topics and join groups.
  */
-import {
-  AclOperations,
-  type BaseOptions,
-  ConfigResourceTypes,
-  Connection,
-  createTopicsV7,
-  describeConfigsV4,
-  heartbeatV4,
-  metadataV9,
-} from '@platformatic/kafka';
+import { AclOperations, type BaseOptions, ConfigResourceTypes, Connection } from '@platformatic/kafka';
+import { createTopicsV7, describeConfigsV4, heartbeatV4, metadataV9 } from '@platformatic/kafka/apis';
 import { GROUP as SINK_GROUP } from '../../audit/archive/intake.ts';
 import { GROUP as HEADS_GROUP } from '../../audit/archive/s3/heads.ts';
 import { findBroker } from '../../audit/kafka/connection.ts';

@@ -1,6 +1,7 @@
 /** The error responses of every version of Produce and Fetch that Holdfast may use. */
 import { readFileSync } from 'node:fs';
 import * as library from '@platformatic/kafka';
+import * as apis from '@platformatic/kafka/apis';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { type EventBatch, TopicUnavailable } from '../../../src/audit/kafka/event-batch.ts';
 import { KafkaProber } from '../../../src/audit/kafka/probe.ts';
@@ -14,7 +15,7 @@ const UNSUPPORTED_FOR_MESSAGE_FORMAT = 43;
 
 /** The library negotiates the newest version that it has, so an update of it extends these tests. */
 function versionsOf(api: string, oldest: number): number[] {
-  const all = Object.keys(library).flatMap(
+  const all = Object.keys(apis).flatMap(
     (name) => new RegExp(`^${api}V(\\d+)$`).exec(name)?.slice(1).map(Number) ?? [],
   );
   return all.filter((version) => version >= oldest);
@@ -92,7 +93,7 @@ it.each(versionsOf('fetch', 12))(
       else to.append(Buffer.alloc(16));
       to.appendArray([NOT_LEADER, 0], writePartition, true, false);
     });
-    const { parseResponse } = Reflect.get(library, `fetchV${version}`) as typeof library.fetchV17;
+    const { parseResponse } = Reflect.get(apis, `fetchV${version}`) as typeof apis.fetchV17;
     let failure: unknown;
     try {
       parseResponse(1, 1, version, library.Reader.from(out.appendTaggedFields().buffer));

@@ -2,7 +2,8 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
-import { ConfigResourceTypes, deleteRecordsV2 } from '@platformatic/kafka';
+import { ConfigResourceTypes } from '@platformatic/kafka';
+import { deleteRecordsV2 } from '@platformatic/kafka/apis';
 import { Client } from 'pg';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { ChainedEvent } from '../../../harness/copying-chain.ts';

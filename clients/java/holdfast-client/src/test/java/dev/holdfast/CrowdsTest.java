@@ -146,7 +146,7 @@ class CrowdsTest extends Scripted {
   void aSessionOutlastsTheCloseUntilItsLastLockInUseIsReleased() throws Exception {
     var session = session();
     var used = granted(HOUR_MS, session.lock("a")::acquire);
-    var _ = granted(HOUR_MS, session.lock("b")::acquire);
+    var unused = granted(HOUR_MS, session.lock("b")::acquire);
     used.assertHeld();
     var closing = run(() -> client.close(Duration.ZERO));
     var release = server.next("release");

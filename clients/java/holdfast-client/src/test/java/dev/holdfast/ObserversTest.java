@@ -46,13 +46,13 @@ class ObserversTest extends Scripted {
     var kept = lock.lost();
     var late = lock.lost();
     var _ = lock.lost().thenRun(told::countDown);
-    unused =
+    var _ =
         CompletableFuture.anyOf(lock.lost(), new CompletableFuture<>()).thenRun(told::countDown);
     var polled = new WeakReference<>(lock.lost());
     for (int i = 0; i < 3 * Limits.RECENT_OBSERVERS; i++) {
       assertFalse(lock.lost().isDone());
     }
-    unused = late.thenRun(told::countDown);
+    var _ = late.thenRun(told::countDown);
     late = null;
     while (!polled.refersTo(null)) {
       System.gc();
