@@ -35,6 +35,8 @@ function project(kind: Kind, options: Options): TestProjectInlineConfiguration {
       maxWorkers: 3,
       // One process transforms the modules for all workers, which wait for it. Later runs and stages reuse its work.
       fsModuleCache: true,
+      // The start of a test would clear the mocks of those that run concurrently.
+      clearMocks: false,
       ...options,
       testTimeout,
       hookTimeout: testTimeout,

@@ -89,7 +89,7 @@ export class Machines {
     const response = await fetch(`https://${addressOf(machine)}:2379/v3/maintenance/${method}`, {
       method: 'POST',
       body: JSON.stringify(request),
-      dispatcher: new Agent({ connect: { ca, cert, key } }),
+      dispatcher: new Agent({ allowH2: false, connect: { ca, cert, key } }),
       signal: AbortSignal.timeout(QUERY_MS),
     });
     return response.json();

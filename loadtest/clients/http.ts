@@ -77,7 +77,8 @@ function newClient(url: URL, pipelining: number): Client {
       (socket) => connected(null, socket),
       (error: Error) => connected(error, null),
     );
-  return new Client(url.origin, { pipelining, ...times, ...(proxy && { connect }) });
+  // HTTP/2, which a balancer may offer, would change what a connection and its pipelining mean.
+  return new Client(url.origin, { pipelining, allowH2: false, ...times, ...(proxy && { connect }) });
 }
 
 class ResponseHandler implements Dispatcher.DispatchHandler {

@@ -178,7 +178,7 @@ async function makeBackup(pods: LocalPods): Promise<string> {
 async function replaceMember(pods: LocalPods, scheme: string): Promise<void> {
   const [healthy, , lost] = MEMBERS;
   const [ca, cert, key] = TLS_FILES.map((file) => readFileSync(join(pods.folder, file)));
-  const dispatcher = new Agent({ connect: { ca, cert, key } });
+  const dispatcher = new Agent({ allowH2: false, connect: { ca, cert, key } });
   const member = (verb: string, body: object): Promise<any> =>
     until(async () => {
       const response = await fetch(`${scheme}://${pods.addressOf(healthy, 2379)}/v3/cluster/member/${verb}`, {

@@ -48,12 +48,12 @@ test.skipIf(etcdMissing)(
     const [ca, cert, key] = ['ca.crt', 'tls.crt', 'tls.key'].map((name) => readFileSync(join(folder, name)));
     for (const port of ports) {
       const get = (connect: Agent.Options['connect'] & object) =>
-        fetch(`https://127.0.0.1:${port}/version`, { dispatcher: new Agent({ connect }) });
+        fetch(`https://127.0.0.1:${port}/version`, { dispatcher: new Agent({ allowH2: false, connect }) });
       await until(async () => (await get({ ca, cert, key })).ok);
       await expect(get({ ca })).rejects.toThrow('fetch failed');
     }
 
-    const dispatcher = new Agent({ connect: { ca, cert, key } });
+    const dispatcher = new Agent({ allowH2: false, connect: { ca, cert, key } });
     const call = (port: number, path: string, body?: object): Promise<any> =>
       until(async () => {
         const request = { dispatcher, ...(body && { method: 'POST', body: JSON.stringify(body) }) };

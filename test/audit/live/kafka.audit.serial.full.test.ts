@@ -6,8 +6,8 @@ import { type AddressInfo, createServer as createTcpServer } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { Consumer, MessagesStreamModes, stringDeserializers } from '@platformatic/kafka';
-import { generate } from 'selfsigned';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { type SelfSigned, selfSigned } from '../../../harness/servers/self-signed.ts';
 import { type AuditEvent, hashOfEvent, parseEvent } from '../../../src/audit/event.ts';
 import { AUDIT_TOPIC, KafkaProducer } from '../../../src/audit/kafka/producer.ts';
 import { REJECTIONS_TOPIC } from '../../../src/audit/kafka/rejections.ts';
@@ -107,7 +107,7 @@ describe.skipIf(etcdMissing || kafkaMissing)('the audit trail in Kafka', () => {
   let etcd: EtcdCluster;
   let kafka: TestKafka;
   let authority: Authority;
-  let client: Awaited<ReturnType<typeof generate>>;
+  let client: SelfSigned;
   let processes: Processes;
   let reader: Reader;
   let isOver = false;
@@ -119,10 +119,7 @@ describe.skipIf(etcdMissing || kafkaMissing)('the audit trail in Kafka', () => {
   beforeAll(async () => {
     folder = await temporaryFolder();
     authority = await createAuthority(Date.now());
-    client = await generate([{ name: 'commonName', value: 'holdfast' }], {
-      ...({ keyType: 'ec', curve: 'P-256', algorithm: 'sha256' } as const),
-      extensions: [{ name: 'extKeyUsage', clientAuth: true }],
-    });
+    client = await selfSigned('holdfast');
     const login = { username: 'holdfast', password: PASSWORD };
     const secure = { ...(await authority.issue()), ...login, clientCert: client.cert };
     [etcd, kafka] = await Promise.all([startTestEtcd(), TestKafka.start({ secure, lines: WITH_ACLS })]);
@@ -245,7 +242,7 @@ describe.skipIf(etcdMissing || kafkaMissing)('the audit trail in Kafka', () => {
     it('presents a client certificate, to a broker on IPv6', async () => {
       const paths = {
         certPath: await file('client.pem', client.cert),
-        keyPath: await file('client.key', client.private),
+        keyPath: await file('client.key', client.key),
       };
       const settings = readKafka(
         [kafka.mutualAddress],

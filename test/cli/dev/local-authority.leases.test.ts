@@ -6,8 +6,8 @@ import {
   SubjectKeyIdentifierExtension,
   X509Certificate,
 } from '@peculiar/x509';
-import { generate } from 'selfsigned';
 import { expect, it, onTestFinished } from 'vitest';
+import { selfSigned } from '../../../harness/servers/self-signed.ts';
 import { createAuthority, localTls } from '../../../src/cli/dev/local-authority.ts';
 import { temporaryFolder } from '../../../harness/servers/holdfast.ts';
 
@@ -37,9 +37,9 @@ it('keeps its files, unless the certificate has no key identifiers', async () =>
   await localTls(folder.path, Date.now());
   expect(read()).toBe(first);
 
-  const plain = await generate([{ name: 'commonName', value: 'localhost' }], { keyType: 'ec' });
+  const plain = await selfSigned('localhost');
   writeFileSync(files.cert, plain.cert);
-  writeFileSync(files.key, plain.private);
+  writeFileSync(files.key, plain.key);
   await localTls(folder.path, Date.now());
   expect(keyIdsOf(read()).authority).toBeDefined();
 });

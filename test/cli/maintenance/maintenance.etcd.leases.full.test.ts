@@ -8,8 +8,8 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { AlarmAction, AlarmType, Etcd3 } from 'etcd3';
 import * as fc from 'fast-check';
-import { generate } from 'selfsigned';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { selfSigned } from '../../../harness/servers/self-signed.ts';
 import { startEtcd } from '../../../src/cli/dev/servers/etcd.ts';
 import { saveSnapshot } from '../../../src/storage/etcd/maintenance/snapshot.ts';
 import { readSnapshot } from '../../../src/storage/etcd/maintenance/snapshot-file.ts';
@@ -303,15 +303,7 @@ describe.skipIf(etcdMissing)('a shard with TLS and users', () => {
   };
 
   beforeAll(async () => {
-    const altNames = [
-      { type: 2, value: 'localhost' },
-      { type: 7, ip: '127.0.0.1' },
-    ] as const;
-    const { cert, private: key } = await generate([{ name: 'commonName', value: 'nobody' }], {
-      keyType: 'ec',
-      algorithm: 'sha256',
-      extensions: [{ name: 'subjectAltName', altNames: [...altNames] }],
-    });
+    const { cert, key } = await selfSigned('nobody', { hosts: ['localhost', '127.0.0.1'] });
     writeFileSync(at(tls.cert), cert);
     writeFileSync(at(tls.key), key);
     const files = { ca: at(tls.ca), cert: at(tls.cert), key: at(tls.key) };

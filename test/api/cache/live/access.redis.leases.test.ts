@@ -4,8 +4,8 @@ import { syncBuiltinESMExports } from 'node:module';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import tls from 'node:tls';
-import { generate } from 'selfsigned';
 import { afterAll, beforeAll, describe, it, type TestContext, vi } from 'vitest';
+import { selfSigned } from '../../../../harness/servers/self-signed.ts';
 import { connectRedis } from '../../../../src/api/cache/redis-link.ts';
 import { freePorts } from '../../../../src/cli/dev/servers/ports.ts';
 import type { RedisServer } from '../../../../src/cli/dev/servers/redis.ts';
@@ -45,18 +45,10 @@ async function start(settings: readonly string[]): Promise<RedisServer> {
 /** Starts a server whose certificate has one host name and no address. Returns its port for TLS. */
 async function startWithTls(topology: string, name: string, isTrusted = true): Promise<number> {
   const [port, other] = await freePorts(2);
-  const altNames = [{ type: 2 as const, value: name }];
-  const made = await generate([{ name: 'commonName', value: `redis ${port}` }], {
-    keyType: 'ec',
-    algorithm: 'sha256',
-    extensions: [
-      { name: 'basicConstraints', cA: true },
-      { name: 'subjectAltName', altNames },
-    ],
-  });
+  const made = await selfSigned(`redis ${port}`, { hosts: [name], isAuthority: true });
   if (isTrusted) trusted.push(made.cert);
   const pem = join(folder, `${port}.pem`);
-  writeFileSync(pem, `${made.cert}\n${made.private}`);
+  writeFileSync(pem, `${made.cert}\n${made.key}`);
   const files = ['--tls-cert-file', pem, '--tls-key-file', pem, '--tls-ca-cert-file', pem];
   const on = (tlsPort: number) => [...files, '--tls-auth-clients', 'no', '--tls-port', `${tlsPort}`];
   if (topology.startsWith('cluster')) {
