@@ -7,7 +7,7 @@ import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
-import { createInterface } from 'node:readline';
+import split from 'split2';
 import { killAtExit } from '../../src/cli/dev/servers/children.ts';
 import type { LockHandle } from '../../src/client/index.ts';
 import { TEST_SEED } from '../../harness/seed.ts';
@@ -107,6 +107,8 @@ export class Driver {
   private readonly child: ChildProcessWithoutNullStreams;
   private readonly open = new Map<number, (response: any) => void>();
   private readonly ended: Promise<unknown>;
+  /** The response to every command once the process has ended. */
+  private end: object | undefined;
   private lastId = 0;
 
   constructor(language: Language, caFile: string) {
@@ -123,14 +125,15 @@ export class Driver {
     killAtExit(this.child);
     this.child.stderr.on('data', (chunk) => (this.stderr += chunk));
     this.child.stdin.on('error', () => undefined);
-    createInterface(this.child.stdout).on('line', (line) => {
+    // Unlike readline, this leaves a U+2028 in a name alone.
+    this.child.stdout.pipe(split()).on('data', (line: string) => {
       const response = JSON.parse(line);
       this.open.get(response.id)!(response);
       this.open.delete(response.id);
     });
-    this.ended = once(this.child, 'close').then(() => {
-      for (const settle of this.open.values())
-        settle({ error: { message: `the driver ended: ${this.stderr}` } });
+    this.ended = once(this.child, 'close').then(([code, signal]) => {
+      this.end = { error: { message: `the driver ended with ${signal ?? code}: ${this.stderr}` } };
+      for (const settle of this.open.values()) settle(this.end);
     });
   }
 
@@ -143,7 +146,8 @@ export class Driver {
         else resolve(result);
       }),
     );
-    this.child.stdin.write(`${JSON.stringify({ id, op, ...fields })}\n`);
+    if (this.end) this.open.get(id)!(this.end);
+    else this.child.stdin.write(`${JSON.stringify({ id, op, ...fields })}\n`);
     return Object.assign(handled(response), { id });
   }
 

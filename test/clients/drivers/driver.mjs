@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
-import { createInterface } from 'node:readline';
+import split from 'split2';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Holdfast } from 'holdfast/client';
 import { http } from 'holdfast/client/http';
@@ -112,7 +112,7 @@ const OPS = {
   detach: (held) => held.detach(),
 };
 
-createInterface(process.stdin).on('line', async (line) => {
+process.stdin.pipe(split()).on('data', async (line) => {
   const command = JSON.parse(line);
   const { id } = command;
   try {
