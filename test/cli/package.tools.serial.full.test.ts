@@ -49,7 +49,7 @@ test('it has no tests or benchmarks, and its command, server, client and types w
   const packed = JSON.parse((await run('npm', pack, { cwd: ROOT })).stdout);
   const [{ files }] = Object.values(packed) as { files: { path: string }[] }[];
   const folders = new Set(files.map(({ path }) => (path.includes('/') ? path.split('/')[0] : '')));
-  expect([...folders].sort()).toEqual(['', 'deploy', 'dist', 'docs', 'tools']);
+  expect([...folders].sort()).toEqual(['', 'deploy', 'dist', 'docs']);
 
   await writeFile(join(cwd, 'package.json'), '{"private":true,"type":"module"}');
   await run('npm', [...INSTALL, await makeRepository(join(cwd, 'repository'))], { cwd });
