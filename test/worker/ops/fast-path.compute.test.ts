@@ -269,6 +269,14 @@ describe('the fast path gives the same results as the general path', () => {
       expect(decided.get(`${kind} in a session`), `${kind} in a session`).toBeGreaterThan(20);
   });
 
+  it('with a lock that has expired before its timer fires', async () => {
+    const lock = { slot: 0, name: 'a', token: 'a', ttlMs: 1_000 };
+    const read: Step = { ops: [{ ...lock, kind: 'get' }], ageMs: 0, thenMs: 0.5 };
+    const history = [{ ops: [{ ...lock, kind: 'acquire' }], ageMs: 0, thenMs: 1_000 } as const];
+    const steps = [...history, ...Array<Step>(120).fill(read)];
+    expect(await run(steps, SETUPS[1], new Map())).toEqual(await run(steps, SETUPS[1]));
+  });
+
   it('with a stub that is foreign, full, or expired before its timer fires', async () => {
     setLimits({ sessionLocksMax: 3 });
     const lock = (name: string, more: Partial<SlotOp> = {}): SlotOp => ({

@@ -1,5 +1,6 @@
 /** Ops on all stubs that a session has in a term, while slots change their owners. */
 import { expect, it } from 'vitest';
+import { EXPIRED_SESSIONS_MAX } from '../../../src/lock/session-state/session-losses.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { SlotSet } from '../../../src/platform/slot-set.ts';
 import { alone, claim, entries } from '../attached-clients-rig.ts';
@@ -85,6 +86,24 @@ it("reports locks that have expired under the slot's previous owner", async () =
   expect(await renew(b)).toBe('lost');
   rig.checkRun();
 });
+
+it.each(['the same worker', 'its successor'])(
+  'reports an expiry that later ones have pushed out of its slot, on %s',
+  async (who) => {
+    const { rig, a } = await alone();
+    await rig.run(3 * REQUEST_TIMEOUT_MS);
+    await renew(a);
+    await a.ask(bound(3));
+    await rig.run(100);
+    for (let i = 0; i < EXPIRED_SESSIONS_MAX; i++) {
+      const other = { slot: 3, name: `other ${i}`, session: `other-${i}`, ttlMs: TTL_MS };
+      expect((await a.ask(claim(`o${i}`, { ...other, flags: ['newStub'] }))).status).toBe(201);
+    }
+    await rig.run(TTL_MS + 500);
+    expect(await renew(who === 'the same worker' ? a : await replace(rig, a, 'crash'))).toBe('lost');
+    rig.checkRun();
+  },
+);
 
 it("rejects a renewal that the session's end has overtaken, but not one of a later session", async () => {
   const { rig, a } = await alone();

@@ -24,7 +24,7 @@ async function churn(worker: RigWorker, slot: number): Promise<void> {
   }
 }
 
-/** Half of the owner's slots have a lock from before their group checkpoint, and one from after it. */
+/** Half of the owner's slots have a lock from before their group checkpoint, and one from after it. One has no later one. */
 async function busyOwner() {
   setLimits({ journalBytesMax: 0, journalReplayBytes: 0, groupCycleMs: 0, sweepEveryMs: 1_000 });
   const { rig, workers } = await WorkerRig.resolved('a', 'b');
@@ -36,6 +36,8 @@ async function busyOwner() {
   await hold(0);
   setLimits({ journalBytesMax: 2 ** 26 });
   await hold(1);
+  const quiet = claimOf([...owner.served].at(-1)!, 1);
+  expect((await owner.ask(quiet)).status).toBe(201);
   const heldAt = rig.terms().get(owner.term)!.seq;
   await churn(owner, slots[0]);
   await hold(2);
@@ -43,6 +45,7 @@ async function busyOwner() {
     expect(await rig.until(() => worker.served.size === SLOTS, 2 * LIMITS.leaseTtlMs)).toBe(true);
     for (const slot of slots)
       for (const n of [0, 1, 2]) expect((await worker.ask(claimOf(slot, n))).status).toBe(200);
+    expect((await worker.ask(quiet)).status).toBe(200);
     rig.check();
   };
   return { rig, owner, successor, heldAt, expectTakeover };
