@@ -16,11 +16,21 @@ import tools.jackson.core.JsonParser;
 import tools.jackson.core.JsonToken;
 import tools.jackson.core.ObjectReadContext;
 import tools.jackson.core.ObjectWriteContext;
+import tools.jackson.core.StreamReadConstraints;
+import tools.jackson.core.StreamWriteConstraints;
 import tools.jackson.core.json.JsonFactory;
 
 /** Converts between JSON and maps, lists, strings, numbers, booleans and null. */
 public final class Json {
-  private static final JsonFactory FACTORY = new JsonFactory();
+  /** Jackson's default is less than the service allows for metadata. */
+  private static final int DEPTH_MAX = 2 * Limits.JSON_DEPTH_MAX;
+
+  private static final JsonFactory FACTORY =
+      JsonFactory.builder()
+          .streamReadConstraints(StreamReadConstraints.builder().maxNestingDepth(DEPTH_MAX).build())
+          .streamWriteConstraints(
+              StreamWriteConstraints.builder().maxNestingDepth(DEPTH_MAX).build())
+          .build();
 
   private Json() {}
 

@@ -129,4 +129,10 @@ class ParsersTest {
       assertThrows(ProtocolException.class, () -> bodyOf(head));
     }
   }
+
+  @Test
+  void jsonMayBeNestedAsDeeplyAsTheServiceAllows() throws Exception {
+    String json = "[".repeat(Limits.JSON_DEPTH_MAX) + "]".repeat(Limits.JSON_DEPTH_MAX);
+    assertEquals(json, Json.write(Json.read(json)));
+  }
 }
