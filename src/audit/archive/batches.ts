@@ -3,39 +3,22 @@
  * of its last record. The library otherwise allocates a dozen objects per message, which costs more than
  * everything else that the sink does with it.
  */
-import {
-  type CallbackWithPromise,
-  Consumer,
-  type KafkaRecord,
-  stringDeserializers,
-} from '@platformatic/kafka';
-import type { MemberOptions } from './consumer.ts';
+import { type KafkaRecord, stringDeserializers } from '@platformatic/kafka';
+import { type FetchOptions, type FetchResponse, Member, type MemberOptions } from './consumer.ts';
 
 export type BatchValues = readonly string[];
 
-type Fetch = Consumer<string, BatchValues, string, string>['fetch'];
-type FetchOptions = Parameters<Fetch>[0];
-type FetchResponse = Awaited<ReturnType<Consumer['fetch']>>;
 type Batch = NonNullable<FetchResponse['responses'][number]['partitions'][number]['records']>[number];
 
-export class BatchConsumer extends Consumer<string, BatchValues, string, string> {
+export class BatchConsumer extends Member<BatchValues> {
   constructor(options: MemberOptions) {
     // `joined` has already decoded the values.
     const value = (texts: unknown): BatchValues => texts as BatchValues;
     super({ ...options, deserializers: { ...stringDeserializers, value } });
   }
 
-  /** Called by the library's message stream. */
-  override fetch(options: FetchOptions): Promise<FetchResponse>;
-  override fetch(options: FetchOptions, callback: CallbackWithPromise<FetchResponse>): void;
-  override fetch(
-    options: FetchOptions,
-    callback?: CallbackWithPromise<FetchResponse>,
-  ): Promise<FetchResponse> | undefined {
-    const join = (response: FetchResponse): FetchResponse => joinAll(options, response);
-    if (callback === undefined) return super.fetch(options).then(join);
-    super.fetch(options, (error, response) => callback(error, response && join(response)));
-    return undefined;
+  protected override fetched(options: FetchOptions, response: FetchResponse): FetchResponse {
+    return joinAll(options, response);
   }
 }
 

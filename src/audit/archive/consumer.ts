@@ -7,7 +7,8 @@
  */
 import {
   type BaseOptions,
-  type Consumer,
+  type CallbackWithPromise,
+  Consumer,
   type GroupOptions,
   ListOffsetTimestamps,
   type MessagesStream,
@@ -33,7 +34,31 @@ const KAFKA_TOPIC_CHECK_MS = 3_000;
 const SINK_SESSION_MS = 6_000;
 
 export type MemberOptions = BaseOptions & GroupOptions & { readonly groupId: string };
-type Member<Value> = Consumer<string, Value, string, string>;
+export type FetchOptions = Parameters<Consumer['fetch']>[0];
+export type FetchResponse = Awaited<ReturnType<Consumer['fetch']>>;
+
+/** Reports an offset that is out of range as an error. The library's stream would skip the lost messages silently. */
+export class Member<Value> extends Consumer<string, Value, string, string> {
+  /** Called by the library's message stream. */
+  override fetch(options: FetchOptions): Promise<FetchResponse>;
+  override fetch(options: FetchOptions, callback: CallbackWithPromise<FetchResponse>): void;
+  override fetch(
+    options: FetchOptions,
+    callback?: CallbackWithPromise<FetchResponse>,
+  ): Promise<FetchResponse> | undefined {
+    if (callback === undefined) return super.fetch(options);
+    super.fetch(options, (error, response) => {
+      if (error && partitionsOutOfRange(error).length > 0) this.emit('error', error);
+      callback(error, response && this.fetched(options, response));
+    });
+    return undefined;
+  }
+
+  /** Returns what the stream gets instead of the response. */
+  protected fetched(_options: FetchOptions, response: FetchResponse): FetchResponse {
+    return response;
+  }
+}
 
 export interface Reading<Value> {
   readonly consumer: Member<Value>;
@@ -49,12 +74,6 @@ export interface TopicReader<Value> {
   newConsumer(options: MemberOptions): Member<Value>;
   /** Rejects with the stream's error, or resolves once the sink is stopping. */
   read(reading: Reading<Value>): Promise<void>;
-}
-
-interface FetchResponse {
-  readonly responses?: readonly {
-    readonly partitions: readonly { readonly partitionIndex: number; readonly errorCode: number }[];
-  }[];
 }
 
 export const ANY_EPOCH = -1;

@@ -3,14 +3,14 @@
  * PostgreSQL against them.
  */
 import { addAbortSignal, type Readable } from 'node:stream';
-import { Consumer, stringDeserializers } from '@platformatic/kafka';
+import { stringDeserializers } from '@platformatic/kafka';
 import type { KafkaSettings } from '../../../platform/config/kafka.ts';
 import { LIMITS } from '../../../platform/limits.ts';
 import type { AuditEvent } from '../../event.ts';
 import { HEADS_TOPIC, readSignedHeads, type SignedHead, type SignedHeads } from '../../signed-heads.ts';
 import type { Report } from '../../stage.ts';
 import { SlotVerifier } from '../../verify.ts';
-import { readTopic } from '../consumer.ts';
+import { Member, readTopic } from '../consumer.ts';
 import type { Database } from '../postgres/database.ts';
 import { DAY_MS, dayOf, oldestDay } from '../postgres/days.ts';
 import type { Objects } from './objects.ts';
@@ -30,7 +30,7 @@ export async function archiveHeads(kafka: KafkaSettings, objects: Objects, run: 
       stage: 'archiving signed heads',
       topic: HEADS_TOPIC,
       group: GROUP,
-      newConsumer: (options) => new Consumer({ ...options, deserializers: stringDeserializers }),
+      newConsumer: (options) => new Member<string>({ ...options, deserializers: stringDeserializers }),
       read: async ({ stream, onProgress }) => {
         addAbortSignal<Readable>(run.stop, stream);
         for await (const message of stream) {
