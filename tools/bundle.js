@@ -27,6 +27,9 @@ export const NOT_BUILT =
   'a Git URL without install scripts and development dependencies: install the tarball holdfast-VERSION.tgz ' +
   'instead, which npm run pack:server writes in a checkout';
 
+/** An older Node would start the server, and fail only at the first request that needs something new. */
+const NODE_MIN = 26;
+
 /**
  * The command is the only file of dist/ that is committed. An install from Git that skips the build runs none of
  * our code, so only the command can report it. Without the file, `npx holdfast` would look in the registry.
@@ -38,6 +41,10 @@ function command(bundled) {
 import { existsSync } from 'node:fs';
 if (!existsSync(new URL('${bundled}', import.meta.url))) {
   console.error('${NOT_BUILT}');
+  process.exit(69);
+}
+if (Number.parseInt(process.versions.node) < ${NODE_MIN} && !process.versions.bun) {
+  console.error(\`holdfast: this needs Node ${NODE_MIN} or newer, and \${process.execPath} is \${process.versions.node}\`);
   process.exit(69);
 }
 await import('${bundled}');
@@ -131,7 +138,7 @@ export async function bundleProgram(root, dist) {
       splitting: true,
       banner: { js: REQUIRE },
       platform: 'node',
-      target: 'node26',
+      target: `node${NODE_MIN}`,
       external: [...Object.keys(packages).filter((one) => !BUNDLED.includes(one)), ...OPTIONAL],
       // Its ES modules would be initialized lazily and shared with the tracing chunk, which inFunction rejects.
       alias: { '@opentelemetry/api': createRequire(import.meta.url).resolve('@opentelemetry/api') },

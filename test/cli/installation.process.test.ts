@@ -37,6 +37,13 @@ it('says that it is not built, and names the tarball', () => {
   expect([status, stderr]).toEqual([69, expect.stringMatching(NAMES_TARBALL)]);
 });
 
+it('names the version of Node that it needs', () => {
+  const older = 'data:text/javascript,Object.defineProperty(process.versions, "node", { value: "24.1.0" })';
+  const args = ['--import', older, join(ROOT, 'dist/cli/main.js'), '--version'];
+  const { status, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8' });
+  expect([status, stderr]).toEqual([69, expect.stringMatching(/needs Node 26 or newer.* is 24\.1\.0/)]);
+});
+
 it('fails the install of a dependency that cannot be built, but not npm ci --omit=dev in a checkout', () => {
   const prepare = (name: string) => {
     const cwd = copy(name, ['package.json', 'tools', 'src/cli/launcher.sh']);
