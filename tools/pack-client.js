@@ -28,6 +28,7 @@ import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { transformSync } from 'esbuild';
 import { inlineNodeTransport } from './inline-node-transport.js';
 import { mergeModules } from './merge-modules.js';
 
@@ -95,6 +96,18 @@ function dropEmptyModules(folder) {
     if (!name.endsWith('.js') || readFileSync(join(folder, 'esm', name), 'utf8').trim() !== 'export {};')
       continue;
     for (const kind of ['cjs', 'esm']) rmSync(join(folder, kind, name));
+  }
+}
+
+/**
+ * Prints the modules again with half the compiler's indentation, which makes them smaller and keeps them readable.
+ *
+ * @param {string} folder
+ */
+function reindent(folder) {
+  for (const name of readdirSync(folder, { recursive: true, encoding: 'utf8' })) {
+    const path = join(folder, name);
+    if (name.endsWith('.js')) writeFileSync(path, transformSync(readFileSync(path, 'utf8')).code);
   }
 }
 
@@ -181,6 +194,7 @@ try {
   renameImports(join(folder, 'cjs'));
   dropInternalTypes(join(folder, 'cjs'));
   dropEmptyModules(folder);
+  reindent(join(folder, 'cjs'));
   await mergeModules(join(folder, 'esm'), ENTRIES);
   writeManifest(folder, manifest());
   // Bundlers read these fields from the package.json that is nearest to a file.
