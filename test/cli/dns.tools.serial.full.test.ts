@@ -46,7 +46,7 @@ beforeAll(async () => {
   });
   const example = await readFile(join(EXAMPLE, 'regions.yaml'), 'utf8');
   const own = example
-    .replace('7420', String(port))
+    .replace('port: 7420', `port: ${port}`)
     .replace('[192.0.2.10]', `[${ADDRESSES[0]}]`)
     .replace('[198.51.100.10]', `[${ADDRESSES[1]}]`)
     .replace('[203.0.113.10, 203.0.113.11]', `[${ADDRESSES[2]}]`);
