@@ -27,6 +27,11 @@ const CAPPED: readonly (readonly [RegExp, number])[] = [
   [/^ShardTtls\.judged/, 4_096],
   [/^UsageTable\./, 2 * LIMITS.usageEntriesMax],
   [/^keys group-checkpoint/, 3 * GROUPS],
+  // Work in progress, of which a census finds more or less by chance: a page for each term, and a head for each slot.
+  [/^Outbox\d*\.streams\.entries$/, 3 * LIMITS.trailPageEntries],
+  [/^Heads\.changed$/, LIMITS.slotsOverRegions],
+  // The trail is published and trimmed between two restarts, in which 250 clients commit at least twice each.
+  [/^keys trail$/, 500],
 ];
 
 it(
