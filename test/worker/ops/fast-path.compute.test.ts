@@ -273,7 +273,7 @@ describe('the fast path gives the same results as the general path', () => {
     const lock = { slot: 0, name: 'a', token: 'a', ttlMs: 1_000 };
     const read: Step = { ops: [{ ...lock, kind: 'get' }], ageMs: 0, thenMs: 0.5 };
     const history = [{ ops: [{ ...lock, kind: 'acquire' }], ageMs: 0, thenMs: 1_000 } as const];
-    const steps = [...history, ...Array<Step>(120).fill(read)];
+    const steps = [...history, ...Array.from({ length: 120 }, () => read)];
     expect(await run(steps, SETUPS[1], new Map())).toEqual(await run(steps, SETUPS[1]));
   });
 
