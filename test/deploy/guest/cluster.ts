@@ -37,8 +37,8 @@ export class Cluster {
     await guest.create(forward(port, port), this.shareApiServer(kubeconfig));
     await guest.run(`programs/usr/local/bin/node.sh ${port} ${PAUSE_IMAGE}
       mkdir /srv/{${VOLUMES.join(',')}}\n${LOAD_IMAGES.containerd}`);
-    const volumes = { apiVersion: 'v1', kind: 'List', items: VOLUMES.map(volumeOf) };
-    await guest.onHost(`kubectl create --filename - <<< '${JSON.stringify(volumes)}'`);
+    const objects = { apiVersion: 'v1', kind: 'List', items: [apiEndpoint(), ...VOLUMES.map(volumeOf)] };
+    await guest.onHost(`kubectl create --filename - <<< '${JSON.stringify(objects)}'`);
     await until(() => guest.onHost('kubectl wait --for condition=Ready node/localhost'), SLOWLY);
   }
 
@@ -57,8 +57,10 @@ export class Cluster {
       'kubelet-client-certificate': join(opt, 'test/kubelet-client.crt'),
       'kubelet-client-key': join(folder, 'kubelet-client.key'),
       'kubelet-preferred-address-types': 'Hostname',
+      // The chart's Job needs the token of its service account.
+      'disable-admission-plugins': '',
     });
-    const { kubeconfig } = this.apiServer;
+    const { kubeconfig, certificate } = this.apiServer;
     hostEnvironment['PATH'] = `${dirname(kubectl)}:${hostEnvironment['PATH']}`;
     Object.assign(hostEnvironment, { KUBECONFIG: kubeconfig, KUBECACHEDIR: folder });
     const flags = {
@@ -66,6 +68,7 @@ export class Cluster {
       // An emulated node reports by its own, slower clock.
       'kube-controller-manager': [
         '--node-monitor-grace-period=1h',
+        `--root-ca-file=${certificate}`,
         `--flex-volume-plugin-dir=${folder}/plugins`,
       ],
     };
@@ -92,6 +95,19 @@ export class Cluster {
     writeFileSync(join(this.guest.opt, 'test/kubeconfig'), JSON.stringify(config));
     return `guestfwd=tcp:${API_ADDRESS}-cmd:socat STDIO TCP:${host}`;
   }
+}
+
+/** Leads pods to the API server, which knows only its address on the host. */
+function apiEndpoint(): object {
+  const [address, port] = API_ADDRESS.split(':');
+  return {
+    apiVersion: 'discovery.k8s.io/v1',
+    kind: 'EndpointSlice',
+    metadata: { name: 'host', labels: { 'kubernetes.io/service-name': 'kubernetes' } },
+    addressType: 'IPv4',
+    endpoints: [{ addresses: [address] }],
+    ports: [{ name: 'https', port: Number(port) }],
+  };
 }
 
 /** Unlike a `hostPath` volume, a `local` one is given to the pod's group. */

@@ -37,6 +37,9 @@ END
 
 modprobe br_netfilter
 sysctl --write net.ipv4.ip_forward=1
+# QEMU's network has no route to the pods, so they reach the API server under the node's address.
+nft "add table guest; add chain guest out { type nat hook postrouting priority srcnat; }
+  add rule guest out ip saddr $pods oifname eth0 masquerade"
 systemctl start containerd
 daemon() { systemd-run --same-dir --setenv GOGC=400 --unit "$1" "programs/usr/local/bin/$1" "${@:2}"; }
 # The API server connects to the node's name, and the host forwards that port.
