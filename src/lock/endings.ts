@@ -4,7 +4,7 @@
  */
 import { EndReason, RowKind } from './table/row-kinds.ts';
 import type { Slot } from './slot.ts';
-import { boundRows, recordLoss } from './table/stubs.ts';
+import { boundRows } from './table/stubs.ts';
 import { closeStub, endClaim, endBoundRow, recordExpiry } from './transitions.ts';
 import type { Decision } from './decision.ts';
 import { endFiring } from './firings.ts';
@@ -59,13 +59,16 @@ export function closeWithClaims(decision: Decision, stub: number, reason: EndRea
   decision.nextNumber();
   const isRecorded = reason === EndReason.expired && hasSessionClaims(slot, stub);
   effects.closed(slot, stub, reason, isRecorded);
-  if (isRecorded) recordExpiry(slot, stub);
+  if (isRecorded) {
+    recordExpiry(slot, stub);
+    decision.observer.stubExpired(slot, stub, now);
+  }
   closeStub(slot, stub, reason, now, (row) => {
     const contendedLock = slot.contendedLockOf(row);
     if (slot.claims.kind(row) === RowKind.waiter) {
       endWaiter(decision, row);
     } else {
-      if (ended++ === 0 && reason === EndReason.expired) recordLoss(slot.arena, stub, now);
+      ended++;
       applyClaimEnd(decision, row, EndReason.sessionEnded);
     }
     if (contendedLock !== undefined && contendedLock.waiters.size > 0) slot.extras.backlog.add(contendedLock);

@@ -50,6 +50,8 @@ export interface MachineObserver {
    * before it fills in the times of the round's responses.
    */
   needsArming(slot: Slot, row: number): void;
+  /** A session's stub expires with claims. Called before it is removed. */
+  stubExpired(slot: Slot, stub: number, now: number): void;
   /**
    * The worker must call `expire` for this row at `at` (monotonic ms). The row is a waiter or a
    * lock delay.

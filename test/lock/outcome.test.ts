@@ -15,6 +15,7 @@ const NOBODY: MachineObserver = {
   contended() {},
   changed() {},
   needsArming() {},
+  stubExpired() {},
   scheduleExpiry() {},
 };
 const A = 'uuid:a';

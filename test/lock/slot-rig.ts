@@ -220,6 +220,7 @@ export class SlotRig {
       this.notifications.push({ what: 'begins', of: slot.claims.fencingToken(row) });
       this.willArm(row);
     },
+    stubExpired: () => {},
     scheduleExpiry: (_slot, row, at) => this.setTimer(row, at),
   };
 

@@ -25,6 +25,7 @@ export const DEAF: MachineObserver = {
   contended() {},
   changed() {},
   needsArming() {},
+  stubExpired() {},
   scheduleExpiry() {},
 };
 

@@ -68,7 +68,7 @@ export class SessionDeadline implements StubName {
 export class SessionDeadlines {
   readonly byId = new Map<number, SessionDeadline>();
   private readonly byHash = new Map<number, SessionDeadline>();
-  /** Claims of the session have expired. */
+  /** Claims of the session have expired, and that is committed. Until then, only their slot knows it. */
   readonly losses = new SessionEvents();
   /** The session's client has ended it. */
   readonly ends = new SessionEvents();
@@ -112,8 +112,8 @@ export class SessionDeadlines {
 class SessionEvents {
   private readonly times = new Map<string, number>();
 
-  record(name: StubName, now: number): void {
-    const text = textOf(name);
+  /** @param text from `sessionText` */
+  record(text: string, now: number): void {
     if (!this.times.has(text) && this.times.size >= EVENTS_MAX) this.forgetOldest();
     this.times.set(text, now);
   }
@@ -121,7 +121,7 @@ class SessionEvents {
   /** An earlier event was one of an earlier session with the same id, and is forgotten. */
   hasSince(name: StubName, since: number): boolean {
     if (this.times.size === 0) return false;
-    const text = textOf(name);
+    const text = sessionText(name);
     if ((this.times.get(text) ?? -Infinity) >= since) return true;
     this.times.delete(text);
     return false;
@@ -142,6 +142,6 @@ function hashOf({ view, at, keyLength }: StubName): number {
 }
 
 /** Leaves out the principal, which the stubs of one session may have or lack. */
-function textOf({ view, at, keyLength }: StubName): string {
+export function sessionText({ view, at, keyLength }: Omit<StubName, 'principalLength'>): string {
   return Buffer.from(view.buffer, view.byteOffset + at, keyLength).toString('latin1');
 }

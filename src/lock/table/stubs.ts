@@ -82,14 +82,6 @@ export function unlinkStub(arena: Arena, stub: number): void {
   deadline.locks -= boundCount(arena, stub);
 }
 
-/** Lets the worker report to a later keep-alive that claims have expired with this stub. */
-export function recordLoss(arena: Arena, stub: number, now: number): void {
-  const at = stub - arena.base;
-  if ((arena.flags(at) & RowFlag.kind) !== RowKind.stub) return;
-  const [keyLength, principalLength] = [arena.keyLength(at), arena.principalLength(at)];
-  arena.deadlines?.losses.record({ view: arena.view, at: arena.keyAt(at), keyLength, principalLength }, now);
-}
-
 /** The number of claims and waiters that are bound to the stub. */
 export function boundCount(arena: Arena, stub: number): number {
   return wordOf(arena, stub, COUNT);

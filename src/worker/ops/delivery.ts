@@ -91,6 +91,7 @@ export class Delivery {
       this.counters.sawTtl(deadline.ttlMs);
       this.slots.sessions.arm(deadline, times.sentAt, times.returnedAt);
     }
+    for (const [session, at] of round.lostSessions) this.slots.sessions.deadlines.losses.record(session, at);
     const { words, count } = round;
     const { hasFrozenSlots } = this.slots;
     for (let i = 0, prefetched = 0; i < count; i++) {

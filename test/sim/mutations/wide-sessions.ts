@@ -95,6 +95,13 @@ export const SESSION_MUTATIONS: readonly Mutation[] = [
     tests: UNIT_TESTS,
   },
   {
+    name: 'a worker remembers an expiry that was never committed',
+    file: 'src/worker/ops/responses/notification-writer.ts',
+    find: 'this.round.lostSessions.set(',
+    replace: 'slot.arena.deadlines?.losses.record(',
+    tests: WORKER_TESTS,
+  },
+  {
     name: 'a worker forgets that claims of a session have expired',
     file: WORKER,
     find: '    if (deadlines.losses.hasSince(name, intactAtOf(op))) return undefined;',

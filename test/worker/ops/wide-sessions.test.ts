@@ -105,6 +105,24 @@ it.each(['the same worker', 'its successor'])(
   },
 );
 
+it('does not remember an expiry that was never committed', async () => {
+  const { rig, a } = await alone();
+  await renew(a);
+  await a.ask(bound(3));
+  await rig.run(TTL_MS - 100);
+  const { term } = a;
+  a.connection.partitioned = true;
+  await rig.run(500);
+  a.endLeases();
+  a.connection.heal();
+  await rig.run(3_000);
+  expect([a.term === term, a.served.has(3)]).toEqual([false, true]);
+  // The new term has restarted the TTL.
+  expect(await isHeld(a, 3)).toBe(true);
+  expect(await renew(a)).not.toBe('lost');
+  rig.check();
+});
+
 it("rejects a renewal that the session's end has overtaken, but not one of a later session", async () => {
   const { rig, a } = await alone();
   await renew(a);

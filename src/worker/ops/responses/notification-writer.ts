@@ -15,6 +15,7 @@ import type {
   Waiter,
   MachineObserver,
 } from '../../../lock/machine-observer.ts';
+import { sessionText } from '../../../lock/session-state/session-deadlines.ts';
 import type { Slot } from '../../../lock/slot.ts';
 import { CODES, type ErrorCode } from '../../../platform/errors.ts';
 import { LIMITS } from '../../../platform/limits.ts';
@@ -134,6 +135,11 @@ export class NotificationWriter implements MachineObserver {
     const { claims } = slot;
     const fencingToken = claims.fencingToken(row);
     this.round.ttlStarts.push({ slot: slot.number, row, fencingToken, ttlMs: claims.ttlMs(row) });
+  }
+
+  stubExpired(slot: Slot, stub: number, now: number): void {
+    const key = { view: slot.arena.view, at: slot.keyAt(stub), keyLength: slot.keyLength(stub) };
+    this.round.lostSessions.set(sessionText(key), now);
   }
 
   scheduleExpiry(slot: Slot, row: number, at: number): void {

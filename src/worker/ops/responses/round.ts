@@ -118,6 +118,8 @@ export class Round {
   readonly holderTimes: HolderTime[] = [];
   readonly ttlStarts: TtlStart[] = [];
   readonly renewedDeadlines: SessionDeadline[] = [];
+  /** When each of these sessions lost claims. If the round fails, the next term restarts their TTLs instead. */
+  readonly lostSessions = new Map<string, number>();
   private entryBytesMax: number;
 
   /** @param trail also receives the effects; undefined: there is no audit trail */
@@ -213,6 +215,7 @@ export class Round {
     this.holderTimes.length = 0;
     this.ttlStarts.length = 0;
     this.renewedDeadlines.length = 0;
+    if (this.lostSessions.size > 0) this.lostSessions.clear();
     this.effects.reset();
     this.responses.reset();
     this.count = 0;

@@ -22,6 +22,7 @@ import type { Slot } from '../../../lock/slot.ts';
 import {
   type SessionDeadline,
   SessionDeadlines,
+  sessionText,
   type StubName,
 } from '../../../lock/session-state/session-deadlines.ts';
 import { mayHaveExpired } from '../../../lock/session-state/session-losses.ts';
@@ -51,6 +52,7 @@ interface OpenRound {
   readonly effects: EffectWriter;
   readonly responses: ResponseBytes;
   readonly renewedDeadlines: SessionDeadline[];
+  readonly lostSessions: Map<string, number>;
   hasCapacity(): boolean;
 }
 
@@ -153,7 +155,7 @@ export class WideSessions {
     const isOpen = covered !== undefined && op.has(KindFlag.opensPlace);
     deadline.openFrom = isOpen ? op.slot - (op.slot % LIMITS.slots) : -1;
     if (isOpen) this.endEmptyStubs(deadline, now);
-    if (covered === undefined) deadlines.losses.record(name, now);
+    if (covered === undefined) shard.observer.round.lostSessions.set(sessionText(name), now);
     return covered;
   }
 
@@ -280,7 +282,7 @@ export class WideSessions {
     const name = nameOf(op);
     const deadline = this.deadlines.find(shard.index, name);
     const { numbers, set } = this.slotsOf(shard.index);
-    this.deadlines.ends.record(name, now);
+    this.deadlines.ends.record(sessionText(name), now);
     if (deadline !== undefined) deadline.openFrom = -1;
     for (const number of this.served.withStub(numbers, name))
       if (!this.applyTo(this.served.owned[number]!, op, shard, now)) return slotsBelow(numbers, number);
