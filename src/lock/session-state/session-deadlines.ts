@@ -108,30 +108,32 @@ export class SessionDeadlines {
   }
 }
 
-/** When something last happened to each session in this worker (monotonic ms). The oldest is forgotten first. */
+/**
+ * When something last happened to each session in this worker (monotonic ms). The oldest is forgotten first. A session
+ * is named by its stubs' key (latin1), without the principal, which they may have or lack.
+ */
 class SessionEvents {
   private readonly times = new Map<string, number>();
 
-  /** @param text from `sessionText` */
-  record(text: string, now: number): void {
-    if (!this.times.has(text) && this.times.size >= EVENTS_MAX) this.forgetOldest();
-    this.times.set(text, now);
+  record(key: string, now: number): void {
+    if (!this.times.has(key) && this.times.size >= EVENTS_MAX) this.forgetOldest();
+    this.times.set(key, now);
   }
 
   /** An earlier event was one of an earlier session with the same id, and is forgotten. */
-  hasSince(name: StubName, since: number): boolean {
-    if (this.times.size === 0) return false;
-    const text = sessionText(name);
-    if ((this.times.get(text) ?? -Infinity) >= since) return true;
-    this.times.delete(text);
+  hasSince(key: string, since: number): boolean {
+    const at = this.times.get(key);
+    if (at === undefined) return false;
+    if (at >= since) return true;
+    this.times.delete(key);
     return false;
   }
 
   /** Many at once, because finding the first key of a Map gets slower with each deletion. */
   private forgetOldest(): void {
-    for (const text of this.times.keys()) {
+    for (const key of this.times.keys()) {
       if (this.times.size <= (3 / 4) * EVENTS_MAX) return;
-      this.times.delete(text);
+      this.times.delete(key);
     }
   }
 }
@@ -139,9 +141,4 @@ class SessionEvents {
 /** A small integer, which a Map compares fastest. */
 function hashOf({ view, at, keyLength }: StubName): number {
   return tableHash(view, at, keyLength) >> 2;
-}
-
-/** Leaves out the principal, which the stubs of one session may have or lack. */
-export function sessionText({ view, at, keyLength }: Omit<StubName, 'principalLength'>): string {
-  return Buffer.from(view.buffer, view.byteOffset + at, keyLength).toString('latin1');
 }

@@ -104,7 +104,7 @@ export const SESSION_MUTATIONS: readonly Mutation[] = [
   {
     name: 'a worker forgets that claims of a session have expired',
     file: WORKER,
-    find: '    if (deadlines.losses.hasSince(name, intactAtOf(op))) return undefined;',
+    find: '    if (deadlines.losses.hasSince(key, intactAtOf(op))) return undefined;',
     replace: '',
     tests: WORKER_TESTS,
   },

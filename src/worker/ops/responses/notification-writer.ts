@@ -7,6 +7,7 @@
  *   lost, contended     events to the holder of the claim
  *   changed             new states for watchers, written when the round is sent (watches.ts)
  */
+import { latin1 } from '../../../lock/latin1.ts';
 import { delayLeftMs, oldestHolder, queueLength } from '../../../lock/lock-view.ts';
 import type {
   JobRoom,
@@ -15,7 +16,6 @@ import type {
   Waiter,
   MachineObserver,
 } from '../../../lock/machine-observer.ts';
-import { sessionText } from '../../../lock/session-state/session-deadlines.ts';
 import type { Slot } from '../../../lock/slot.ts';
 import { CODES, type ErrorCode } from '../../../platform/errors.ts';
 import { LIMITS } from '../../../platform/limits.ts';
@@ -138,8 +138,7 @@ export class NotificationWriter implements MachineObserver {
   }
 
   stubExpired(slot: Slot, stub: number, now: number): void {
-    const key = { view: slot.arena.view, at: slot.keyAt(stub), keyLength: slot.keyLength(stub) };
-    this.round.lostSessions.set(sessionText(key), now);
+    this.round.lostSessions.set(latin1(slot.bytes, slot.keyAt(stub), slot.keyLength(stub)), now);
   }
 
   scheduleExpiry(slot: Slot, row: number, at: number): void {

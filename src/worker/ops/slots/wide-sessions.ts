@@ -18,11 +18,11 @@ import type { EffectWriter } from '../../../lock/journal/effects.ts';
 import { apply, forgetExpiry, Outcome } from '../../../lock/machine.ts';
 import type { MachineObserver } from '../../../lock/machine-observer.ts';
 import { sessionFingerprint } from '../../../lock/table/ended-tokens.ts';
+import { latin1 } from '../../../lock/latin1.ts';
 import type { Slot } from '../../../lock/slot.ts';
 import {
   type SessionDeadline,
   SessionDeadlines,
-  sessionText,
   type StubName,
 } from '../../../lock/session-state/session-deadlines.ts';
 import { mayHaveExpired } from '../../../lock/session-state/session-losses.ts';
@@ -139,9 +139,10 @@ export class WideSessions {
   private renew(op: Op, shard: DecidingShard, now: number): SlotSet | undefined {
     const { deadlines } = this;
     const name = nameOf(op);
+    const key = latin1(op.bytes, op.keyAt, op.keyLength);
     // The session's end has overtaken this renewal, which must not open the place again.
-    if (deadlines.ends.hasSince(name, op.earliestReceivedAt)) return undefined;
-    if (deadlines.losses.hasSince(name, intactAtOf(op))) return undefined;
+    if (deadlines.ends.hasSince(key, op.earliestReceivedAt)) return undefined;
+    if (deadlines.losses.hasSince(key, intactAtOf(op))) return undefined;
     const found = deadlines.find(shard.index, name);
     const hasLapsed = found !== undefined && found.freeAt <= now;
     if (hasLapsed) this.lapse(found);
@@ -155,7 +156,7 @@ export class WideSessions {
     const isOpen = covered !== undefined && op.has(KindFlag.opensPlace);
     deadline.openFrom = isOpen ? op.slot - (op.slot % LIMITS.slots) : -1;
     if (isOpen) this.endEmptyStubs(deadline, now);
-    if (covered === undefined) shard.observer.round.lostSessions.set(sessionText(name), now);
+    if (covered === undefined) shard.observer.round.lostSessions.set(key, now);
     return covered;
   }
 
@@ -282,7 +283,7 @@ export class WideSessions {
     const name = nameOf(op);
     const deadline = this.deadlines.find(shard.index, name);
     const { numbers, set } = this.slotsOf(shard.index);
-    this.deadlines.ends.record(sessionText(name), now);
+    this.deadlines.ends.record(latin1(op.bytes, op.keyAt, op.keyLength), now);
     if (deadline !== undefined) deadline.openFrom = -1;
     for (const number of this.served.withStub(numbers, name))
       if (!this.applyTo(this.served.owned[number]!, op, shard, now)) return slotsBelow(numbers, number);
