@@ -1,7 +1,7 @@
-/** The projects follow the kinds of test files. A file's name gives its kind: see test/ci/file-name.ts. */
+/** The projects follow the kinds of test files. A file's name gives its kind: see tools/ci/file-name.ts. */
 import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
-import { type Kind, KINDS, NEEDS } from './test/ci/file-name.ts';
+import { type Kind, KINDS, NEEDS } from './tools/ci/file-name.ts';
 
 /** These files take a minute or more. Started last, one of them would run alone. */
 const LONG = /\/(sim|etcd-faults|fencing|processes|with-server|moving-shards|faults|package)[.\w]*\.ts$/;

@@ -3,7 +3,7 @@ import { defineConfig } from 'vitest/config';
 /** `npm run test:deploy`: follows the deployment guides in a virtual machine. */
 export default defineConfig({
   test: {
-    include: ['test/deploy/guest/*.check.ts'],
+    include: ['test/e2e/deploy/guest/*.check.ts'],
     fileParallelism: false,
     reporters: 'verbose',
     testTimeout: 3_600_000,

@@ -7,6 +7,7 @@
  *   parent        go ─►    (stop) ─►
  */
 import { fork, type ChildProcess } from 'node:child_process';
+import { extname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { newEngine } from './engine.ts';
 import { namesOf } from './names.ts';
@@ -129,7 +130,7 @@ class Parent implements Run {
 }
 
 function forkChild(settings: LoadSettings): ChildProcess {
-  const main = fileURLToPath(new URL('./child.js', import.meta.url));
+  const main = fileURLToPath(new URL(`./child${extname(import.meta.url)}`, import.meta.url));
   const env = { ...process.env, [CHILD]: JSON.stringify(settings) };
   return fork(main, [], { env, serialization: 'advanced' });
 }

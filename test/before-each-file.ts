@@ -2,7 +2,7 @@
 import * as fc from 'fast-check';
 import { expect } from 'vitest';
 import { TEST_SEED } from '../harness/seed.ts';
-import { parseTestFile } from './ci/file-name.ts';
+import { parseTestFile } from '../tools/ci/file-name.ts';
 
 fc.configureGlobal({ seed: TEST_SEED });
 

@@ -33,7 +33,7 @@ const COPIES = {
   'docs/operating/kubernetes.md': ARTIFACT,
   'docs/operating/upgrading.md': ARTIFACT,
   'package-lock.json': /"name": "holdfast",\s*"version": "/,
-  'test/clients/drivers/java/pom.xml': MAVEN,
+  'test/conformance/drivers/java/pom.xml': MAVEN,
 };
 
 /** @param {string} message */

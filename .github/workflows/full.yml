@@ -9,7 +9,7 @@ permissions:
   contents: read
 
 jobs:
-  # The names come from test/ci/stages.ts.
+  # The names come from tools/ci/stages.ts.
   stages:
     runs-on: ubuntu-24.04
     timeout-minutes: 10

@@ -13,7 +13,7 @@ export interface Measured extends LoadResult {
 
 export type Order = Omit<LoadOrder, 'client' | 'target'>;
 
-const LOAD = new URL('./load.js', import.meta.url);
+const LOAD = new URL('./load.ts', import.meta.url);
 /** Extra time for the load to connect, prepare its names and wait for outstanding responses. */
 const EXTRA_MS = 60_000;
 

@@ -1,7 +1,7 @@
 /**
  * Runs one load against one alternative, as a separate process.
  *
- *   node load.js '{"client": "file://…/redlock.js", "target": …, "concurrency": 8, …}'
+ *   node load.ts '{"client": "file://…/redlock.js", "target": …, "concurrency": 8, …}'
  *
  * prints its LoadResult as one line of JSON.
  */

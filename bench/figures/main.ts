@@ -25,7 +25,7 @@ const failures: string[] = [];
 async function measure(name: PartName): Promise<string> {
   const path = join(ROOT, 'reports/figures', `${name}.json`);
   rmSync(path, { force: true });
-  const args = [join(ROOT, 'build/bench/run.js'), ...PARTS[name].args.split(' '), '--json', path];
+  const args = [join(ROOT, 'bench/run.ts'), ...PARTS[name].args.split(' '), '--json', path];
   // This scenario runs the server's code in its own process.
   const node = name === 'trail' ? (await serverRuntime()).node : process.execPath;
   const startedAt = performance.now();

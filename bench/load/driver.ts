@@ -18,10 +18,10 @@ import { stealFromNow } from '../../loadtest/report/steal.ts';
 import type { CeilingResult } from '../../loadtest/slo/records.ts';
 import { readWorkload } from '../../loadtest/workload.ts';
 
-const LOAD_DRIVER = new URL('../../loadtest/main.js', import.meta.url);
+const LOAD_DRIVER = new URL('../../loadtest/main.ts', import.meta.url);
 /** The servers are the benchmark's own, so a setup may go as fast as they do. */
 const SETUP_RATE = 1e9;
-const CEILING = new URL('./ceiling/main.js', import.meta.url);
+const CEILING = new URL('./ceiling/main.ts', import.meta.url);
 
 export interface Measured<T> {
   readonly result: T;

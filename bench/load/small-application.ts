@@ -13,7 +13,7 @@ export class SmallApplication implements Stoppable {
   private readonly exited: Promise<unknown[]>;
 
   private constructor(settings: ApplicationSettings) {
-    this.child = fork(new URL('./small-application-main.js', import.meta.url), [JSON.stringify(settings)]);
+    this.child = fork(new URL('./small-application-main.ts', import.meta.url), [JSON.stringify(settings)]);
     this.exited = once(this.child, 'exit');
     killAtExit(this.child);
   }

@@ -1,56 +1,56 @@
 /** The table of scenarios. A new one needs a row here, and a program that calls `runScenario`. */
 
 export const SCENARIOS = {
-  compare: [new URL('../compare/main.js', import.meta.url), 'this checkout beside a release or commit'],
-  slo: [new URL('../slo/main.js', import.meta.url), 'the service levels of loadtest/slo.yaml'],
-  figures: [new URL('../figures/main.js', import.meta.url), 'the figures of the docs and the capacity model'],
-  screenshots: [new URL('../figures/screenshots.js', import.meta.url), "the docs' pictures of the console"],
-  peers: [new URL('../alternatives/main.js', import.meta.url), 'the locks of etcd, Redis and PostgreSQL'],
+  compare: [new URL('../compare/main.ts', import.meta.url), 'this checkout beside a release or commit'],
+  slo: [new URL('../slo/main.ts', import.meta.url), 'the service levels of loadtest/slo.yaml'],
+  figures: [new URL('../figures/main.ts', import.meta.url), 'the figures of the docs and the capacity model'],
+  screenshots: [new URL('../figures/screenshots.ts', import.meta.url), "the docs' pictures of the console"],
+  peers: [new URL('../alternatives/main.ts', import.meta.url), 'the locks of etcd, Redis and PostgreSQL'],
   patterns: [
-    new URL('../alternatives/patterns/main.js', import.meta.url),
+    new URL('../alternatives/patterns/main.ts', import.meta.url),
     'competing callers: semaphores, groups, sessions, watchers',
   ],
-  http: [new URL('../costs/api/http.js', import.meta.url), 'the limit of each front end over HTTP'],
+  http: [new URL('../costs/api/http.ts', import.meta.url), 'the limit of each front end over HTTP'],
   clients: [
-    new URL('../alternatives/clients/main.js', import.meta.url),
+    new URL('../alternatives/clients/main.ts', import.meta.url),
     'the four clients, and Redis libraries',
   ],
-  sessions: [new URL('../costs/api/sessions.js', import.meta.url), 'the CPU time of locks in sessions'],
-  scale: [new URL('../costs/scale/main.js', import.meta.url), 'latency and CPU time as one setting grows'],
+  sessions: [new URL('../costs/api/sessions.ts', import.meta.url), 'the CPU time of locks in sessions'],
+  scale: [new URL('../costs/scale/main.ts', import.meta.url), 'latency and CPU time as one setting grows'],
   growth: [
-    new URL('../costs/cluster/growth.js', import.meta.url),
+    new URL('../costs/cluster/growth.ts', import.meta.url),
     'simulated traffic as owners and shards grow',
   ],
   standby: [
-    new URL('../costs/cluster/standby.js', import.meta.url),
+    new URL('../costs/cluster/standby.ts', import.meta.url),
     'failover with and without standby copies',
   ],
   connections: [
-    new URL('../costs/cluster/connections.js', import.meta.url),
+    new URL('../costs/cluster/connections.ts', import.meta.url),
     'many clients in a rolling restart',
   ],
-  overload: [new URL('../costs/overload/main.js', import.meta.url), 'a small application beside a flood'],
+  overload: [new URL('../costs/overload/main.ts', import.meta.url), 'a small application beside a flood'],
   compaction: [
-    new URL('../costs/cluster/compaction.js', import.meta.url),
+    new URL('../costs/cluster/compaction.ts', import.meta.url),
     "latency and database size with etcd's compaction settings",
   ],
   faults: [
-    new URL('../costs/cluster/faults.js', import.meta.url),
+    new URL('../costs/cluster/faults.ts', import.meta.url),
     'pauses when processes and etcd members fail',
   ],
   'packet-loss': [
-    new URL('../costs/cluster/packet-loss.js', import.meta.url),
+    new URL('../costs/cluster/packet-loss.ts', import.meta.url),
     'recovery from a lossy machine; needs root',
   ],
-  regions: [new URL('../costs/regions/main.js', import.meta.url), 'three simulated regions; needs root'],
-  trail: [new URL('../costs/audit/trail.js', import.meta.url), "the audit thread's CPU time per event"],
+  regions: [new URL('../costs/regions/main.ts', import.meta.url), 'three simulated regions; needs root'],
+  trail: [new URL('../costs/audit/trail.ts', import.meta.url), "the audit thread's CPU time per event"],
   publishers: [
-    new URL('../costs/audit/publishers.js', import.meta.url),
+    new URL('../costs/audit/publishers.ts', import.meta.url),
     'publishing to Kafka from one process and from three',
   ],
-  sink: [new URL('../costs/audit/sink.js', import.meta.url), 'audit events from Kafka to PostgreSQL'],
+  sink: [new URL('../costs/audit/sink.ts', import.meta.url), 'audit events from Kafka to PostgreSQL'],
   held: [
-    new URL('../costs/worker/held.js', import.meta.url),
+    new URL('../costs/worker/held.ts', import.meta.url),
     'the memory and the takeover of many held locks',
   ],
 } as const satisfies Record<string, readonly [program: URL, about: string]>;

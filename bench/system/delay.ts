@@ -9,7 +9,7 @@ import { median } from '../../loadtest/results/statistics.ts';
 const PROBES = 21;
 
 export function startRelay(settings: RelaySettings, env = process.env): ChildProcess {
-  const relay = fork(new URL('./relay.js', import.meta.url), [JSON.stringify(settings)], { env });
+  const relay = fork(new URL('./relay.ts', import.meta.url), [JSON.stringify(settings)], { env });
   killAtExit(relay);
   return relay;
 }

@@ -18,7 +18,7 @@ func TestMain(m *testing.M) {
 	if os.Getenv("HOLDFAST_URL") == "" {
 		stop, err := startServer()
 		defer stop()
-		// Examples can't skip themselves. test/clients fails if they did not run.
+		// Examples can't skip themselves. test/conformance fails if they did not run.
 		if run := flag.Lookup("test.run").Value; err != nil && run.String() == "" {
 			log.Print("The examples are SKIPPED. Run npm ci in the checkout, or set HOLDFAST_URL: ", err)
 			run.Set("^Test")

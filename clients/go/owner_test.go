@@ -8,7 +8,7 @@ import (
 )
 
 func TestTheDefaultOwnerIsCleanedAndCutAsInEveryClient(t *testing.T) {
-	text, err := os.ReadFile("../../test/clients/default-owners.json")
+	text, err := os.ReadFile("../../test/conformance/default-owners.json")
 	if err != nil {
 		t.Skip("the cases are only in the repository")
 	}

@@ -24,7 +24,7 @@ var background = context.Background()
 
 type fields = map[string]any
 
-// service is a server whose responses a test decides. The suite in test/clients uses real servers.
+// service is a server whose responses a test decides. The suite in test/conformance uses real servers.
 type service struct {
 	t   *testing.T
 	url string

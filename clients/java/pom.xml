@@ -91,7 +91,7 @@
     <profile>
       <id>programs</id>
       <modules>
-        <module>../../test/clients/drivers/java</module>
+        <module>../../test/conformance/drivers/java</module>
         <module>../../bench/alternatives/clients/java</module>
       </modules>
       <build>

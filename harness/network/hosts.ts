@@ -24,7 +24,7 @@ export class Hosts {
 
   static async create(): Promise<Hosts> {
     if (process.pid !== 1)
-      throw new Error("this changes the machine's network: use npx vitest run test/network");
+      throw new Error("this changes the machine's network: use npx vitest run test/e2e/network");
     const hosts = new Hosts((await provideTool('ip')).path, (await provideTool('nft')).path);
     await hosts.shell(`mount -t tmpfs tmpfs /run
       ip netns add router

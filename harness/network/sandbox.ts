@@ -26,7 +26,7 @@ export async function runInSandbox<Report>(
   folder: string,
   stop?: AbortSignal,
 ): Promise<Report> {
-  const command = [...NAMESPACES, process.execPath, join(ROOT, 'build/harness/network/main.js'), name, role];
+  const command = [...NAMESPACES, process.execPath, join(ROOT, 'harness/network/main.ts'), name, role];
   const running = promisify(execFile)('unshare', command, { cwd: folder });
   stop?.addEventListener('abort', () => running.child.kill('SIGKILL'));
   await running;

@@ -6,8 +6,7 @@ import { spawn, type ChildProcess } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { join } from 'node:path';
 import { freePorts } from '../../src/cli/dev/servers/ports.ts';
 import { PATIENT_SERVER } from './failure-timeout.ts';
 import { serverRuntime } from './runtime.ts';
@@ -17,12 +16,8 @@ const READY_MS = 90_000;
 const PROBED_LOCKS = 64;
 const OUTPUT_CHARACTERS_MAX = 256 * 1024;
 
-/** The folder with package.json. It is also found from the compiled copy of this file. */
-export const ROOT = rootAbove(dirname(fileURLToPath(import.meta.url)));
-
-function rootAbove(folder: string): string {
-  return existsSync(join(folder, 'package.json')) ? folder : rootAbove(dirname(folder));
-}
+/** The folder with package.json. */
+export const ROOT = join(import.meta.dirname, '../..');
 
 export interface ServerOptions {
   /** The endpoints of each shard. Without them, the server uses embedded shards in `folder`. */

@@ -20,7 +20,7 @@ afterAll(() => server?.stop());
 async function load(...args: string[]): Promise<LoadResult & { progress: string }> {
   const json = join(folder, `${Math.random()}.json`);
   const always = ['--url', server.wsUrl, '--warmup', '0.3', '--json', json];
-  const program = join(ROOT, 'build/loadtest/main.js');
+  const program = join(ROOT, 'loadtest/main.ts');
   const { stderr } = await run(process.execPath, [program, ...always, ...args]);
   return { ...(JSON.parse(await readFile(json, 'utf8')) as LoadResult), progress: stderr };
 }

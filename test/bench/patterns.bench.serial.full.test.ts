@@ -17,7 +17,7 @@ test.skipIf(etcdMissing || redisMissing)('every row has figures for the docs', a
   onTestFinished(() => folder.remove());
   const args = 'patterns --seconds 0.1 --warmup 0 --items 20 --json out.json'.split(' ');
   const options = { cwd: folder.path, env: { ...process.env, HOLDFAST_TEST_PATIENT: 'true' } };
-  await promisify(execFile)(process.execPath, [join(ROOT, 'build/bench/run.js'), ...args], options);
+  await promisify(execFile)(process.execPath, [join(ROOT, 'bench/run.ts'), ...args], options);
   const results = JSON.parse(await readFile(join(folder.path, 'out.json'), 'utf8'));
   const kept = PARTS.patterns.keep(results);
   const { pairs } = PARTS['default-server'].keep(results);

@@ -22,7 +22,7 @@ afterAll(() => folder.remove());
 
 function program(name: string, args: readonly string[]) {
   const env = { ...process.env, HOLDFAST_TEST_PATIENT: 'true' };
-  return run(process.execPath, [join(ROOT, 'build', name), ...args], { cwd: folder.path, env });
+  return run(process.execPath, [join(ROOT, name), ...args], { cwd: folder.path, env });
 }
 
 /** The command lines of running processes that contain `path`. */
@@ -35,7 +35,7 @@ async function commandsWith(path: string): Promise<string[]> {
 }
 
 test.skipIf(etcdMissing)('held locks and their takeover', async () => {
-  const { stdout } = await program('bench/costs/worker/held.js', [
+  const { stdout } = await program('bench/costs/worker/held.ts', [
     '--locks',
     '5000',
     '--shards',
@@ -48,21 +48,21 @@ test.skipIf(etcdMissing)('held locks and their takeover', async () => {
 
 test.skipIf(etcdMissing)('wrk takes locks through both front ends', async () => {
   const json = join(folder.path, 'http.json');
-  await program('bench/run.js', ['http', '--runs', '1', '--seconds', '2', '--warmup', '1', '--json', json]);
+  await program('bench/run.ts', ['http', '--runs', '1', '--seconds', '2', '--warmup', '1', '--json', json]);
   const { rows } = JSON.parse(await readFile(json, 'utf8'));
   expect(rows).toMatchObject([{ name: 'uws' }, { name: 'node' }]);
   for (const { median } of rows) expect(median.achieved).toBeGreaterThan(0);
 });
 
 test.skipIf(etcdMissing)('held locks during events', async () => {
-  const { stdout } = await program('bench/costs/worker/held.js', ['--locks', '5000', '--events', 'all']);
+  const { stdout } = await program('bench/costs/worker/held.ts', ['--locks', '5000', '--events', 'all']);
   expect(stdout.match(/slowest acquire .* settled after \d+ ms/g)).toHaveLength(6);
 });
 
 test.skipIf(etcdMissing)('an interrupted benchmark ends its servers and removes their data', async () => {
   const TMPDIR = join(folder.path, 'interrupted');
   await mkdir(TMPDIR);
-  const held = join(ROOT, 'build/bench/costs/worker/held.js');
+  const held = join(ROOT, 'bench/costs/worker/held.ts');
   const child = spawn(process.execPath, [held, '--shards', '1'], {
     env: { ...process.env, TMPDIR },
     stdio: ['ignore', 'pipe', 'ignore'],
@@ -80,7 +80,7 @@ test.skipIf(etcdMissing || redisMissing)('Holdfast compared with etcd and Redis'
   const keys = ['holdfast', 'etcd-lock', 'redis-always', 'redlock-always'];
   const times = ['--seconds', '2', '--sweep-seconds', '0', '--rate-seconds', '1', '--warmup-seconds', '0.1'];
   const args = ['--runs', '1', '--only', keys.join(), '--out', out, '--markdown', ...times];
-  const { stdout } = await program('bench/alternatives/main.js', args);
+  const { stdout } = await program('bench/alternatives/main.ts', args);
   const { rows } = JSON.parse(await readFile(join(out, 'peers.json'), 'utf8'));
   expect(rows.map((row: { key: string }) => row.key)).toEqual(keys);
   for (const row of rows) {
@@ -96,7 +96,7 @@ test.skipIf(etcdMissing || redisMissing)('Holdfast compared with etcd and Redis'
 test.skipIf(etcdMissing)('the scale benchmark writes samples, a page and a plan', async () => {
   const out = join(folder.path, 'scale');
   const only = ['--only', 'rate', '--seconds', '1.5', '--warmup', '0.5', '--quick'];
-  const { stdout } = await program('bench/costs/scale/main.js', [...only, '--out', out]);
+  const { stdout } = await program('bench/costs/scale/main.ts', [...only, '--out', out]);
   const { samples, failures } = JSON.parse(await readFile(join(out, 'scale.json'), 'utf8'));
   expect(failures).toEqual([]);
   expect(samples).toHaveLength(2);
@@ -109,28 +109,28 @@ test.skipIf(etcdMissing)('the scale benchmark writes samples, a page and a plan'
   expect(stdout).toContain('Offered rate');
   expect(await readFile(join(out, 'scale.html'), 'utf8')).toContain('<svg');
   // This plan uses the stored reference points.
-  const plan = await program('bench/costs/scale/main.js', ['--plan', '66667,10000000']);
+  const plan = await program('bench/costs/scale/main.ts', ['--plan', '66667,10000000']);
   expect(plan.stdout).toMatch(/^10,000,000 +\d+ /m);
 });
 
 test('the runner lists its scenarios, rejects others, and writes JSON', async () => {
-  expect((await program('bench/run.js', ['--list'])).stdout).toMatch(
+  expect((await program('bench/run.ts', ['--list'])).stdout).toMatch(
     /^What does one event or feature cost\?\n(.+\n)*faults +pauses when/m,
   );
-  await expect(program('bench/run.js', ['fault'])).rejects.toThrow('fault is not a scenario');
-  await expect(program('bench/run.js', ['trail', 'many'])).rejects.toThrow('Allowed: a number');
-  await program('bench/run.js', ['trail', '4']);
+  await expect(program('bench/run.ts', ['fault'])).rejects.toThrow('fault is not a scenario');
+  await expect(program('bench/run.ts', ['trail', 'many'])).rejects.toThrow('Allowed: a number');
+  await program('bench/run.ts', ['trail', '4']);
   const results = JSON.parse(await readFile(join(folder.path, 'reports/bench/trail.json'), 'utf8'));
   expect(results).toMatchObject({ scenario: 'trail', args: ['4'], rows: expect.any(Array) });
 });
 
 test.each(Object.keys(SCENARIOS))('%s starts, and prints its help', async (scenario) => {
-  expect((await program('bench/run.js', [scenario, '--help'])).stdout).toContain('--help');
+  expect((await program('bench/run.ts', [scenario, '--help'])).stdout).toContain('--help');
 });
 
 test.skipIf(etcdMissing)('a scenario measures another folder in turns', async () => {
   const short = ['--runs', '1', '--seconds', '0.5', '--warmup', '0', '--callers', '10'];
-  await program('bench/run.js', ['sessions', ...short, '--program', `this,${ROOT}`, '--only', 'plain']);
+  await program('bench/run.ts', ['sessions', ...short, '--program', `this,${ROOT}`, '--only', 'plain']);
   const { rows } = JSON.parse(await readFile(join(folder.path, 'reports/bench/sessions.json'), 'utf8'));
   expect(rows.map(({ name }: { name: string }) => name)).toEqual(['plain', `plain@${ROOT}`]);
 });
@@ -140,6 +140,6 @@ test('the relay delays both directions between two commands', async () => {
   const ping = `const from = performance.now(); process.stdout.write(Buffer.of(0, 1, 42));
     process.stdin.once('data', () => { console.error(performance.now() - from); process.exit(); });`;
   const settings = { roundTripMs: 400, commands: [[process.execPath, '-e', ping], ['cat']] };
-  const { stderr } = await program('bench/system/relay.js', [JSON.stringify(settings)]);
+  const { stderr } = await program('bench/system/relay.ts', [JSON.stringify(settings)]);
   expect(Number(stderr)).toBeGreaterThanOrEqual(400);
 });

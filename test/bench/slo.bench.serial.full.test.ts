@@ -9,7 +9,7 @@ import { etcdMissing } from '../servers/missing/etcd.ts';
 import { ROOT, temporaryFolder } from '../../harness/servers/holdfast.ts';
 import { serverRuntime } from '../../harness/servers/runtime.ts';
 
-const GATE = join(ROOT, 'build', 'bench', 'slo', 'main.js');
+const GATE = join(ROOT, 'bench', 'slo', 'main.ts');
 const QUICK = 'quick: { rate: 2000, seconds: 1, warmupSeconds: 0.2, sockets: 4, names: 4096, clients: 64 }';
 /** No server responds within a microsecond. */
 const IMPOSSIBLE = `

@@ -1,10 +1,10 @@
-/** The default owner. The suite in test/clients shows it on real servers. */
+/** The default owner. The suite in test/conformance shows it on real servers. */
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { labelOf, programOf } from '../../src/client/process-owner.ts';
 
 const CASES: [string, string, number, string][] = JSON.parse(
-  readFileSync(new URL('../clients/default-owners.json', import.meta.url), 'utf8'),
+  readFileSync(new URL('../conformance/default-owners.json', import.meta.url), 'utf8'),
 );
 
 test.each(CASES)('%j on %j is cleaned and cut as in every client', (program, host, pid, label) => {

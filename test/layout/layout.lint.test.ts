@@ -429,7 +429,7 @@ describe('its rules can fail', () => {
       source('bench/tried.ts', ''),
       source('test/bench/a.test.ts', "import '../../bench/tried.ts';"),
     ];
-    const commands = programsIn('"bench": "tsc && node build/bench/run.js", see bench/front.js');
+    const commands = programsIn('"bench": "node bench/run.ts", see bench/front.ts');
     const programs = sources.filter(({ path }) => !path.startsWith('test/'));
     expect(deadPrograms(new Map(sources.map((one) => [one.path, one])), programs, commands)).toEqual([
       'bench/services/unused.d.ts',

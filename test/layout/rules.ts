@@ -228,7 +228,7 @@ export const ENTRIES: readonly string[] = [
 ];
 
 /** How npm scripts, the README and docs/ start a program of bench/ or loadtest/. */
-export const PROGRAM_COMMAND = /\b(?:node|k6 run) (?:build\/)?((?:bench|loadtest)\/[\w/-]+)\.js\b/g;
+export const PROGRAM_COMMAND = /\b(?:node|k6 run) ((?:bench|loadtest)\/[\w/-]+)\.[jt]s\b/g;
 
 /** The only files that may just re-export: the entry points `holdfast/client` and `holdfast/fence`. */
 export const PUBLIC_ENTRIES: readonly string[] = ['src/client/index.ts', 'src/client/fence/index.ts'];

@@ -8,7 +8,7 @@ import { runTool, useKeyedServer } from './keyed-server.ts';
 
 /** The hold time outlasts the run and the drain. */
 const DRIVER =
-  'loadtest/main.js --workload acquire-hold-release --rate 512 --names 1024 --hold 600000 --ttl 900000';
+  'loadtest/main.ts --workload acquire-hold-release --rate 512 --names 1024 --hold 600000 --ttl 900000';
 const server = useKeyedServer();
 const folder = useFolder();
 
@@ -18,7 +18,7 @@ describe.each([DRIVER, `${DRIVER} --protocol json`, `${DRIVER} --protocol http`]
       ' ',
     );
     const file = join(folder, `${Math.random()}.json`);
-    const ended = await runTool(process.execPath, [join(ROOT, 'build', program), ...args, '--json', file]);
+    const ended = await runTool(process.execPath, [join(ROOT, program), ...args, '--json', file]);
     const json = await readFile(file, 'utf8');
     expect(json + ended.output).not.toContain(key);
     return { ...ended, throughput: JSON.parse(json).achieved };

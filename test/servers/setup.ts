@@ -9,11 +9,8 @@ import { ROOT } from '../../harness/servers/holdfast.ts';
 import { ANNOUNCED, type Announced, needsOf } from './needs.ts';
 
 export default async function setup({ vitest }: TestProject): Promise<void> {
-  if (isFirstTime('DIST')) build('dist/', 'tools/build.js', '--if-changed', '--no-check');
-  const needs = needsOf(vitest.state.getPaths());
-  if (needs.includes('ETCD') && isFirstTime('BENCH'))
-    build('build/', 'node_modules/typescript/bin/tsc', '-p', 'tsconfig.bench.json', '--noCheck');
-  for (const need of needs) {
+  if (isFirstTime('DIST')) build();
+  for (const need of needsOf(vitest.state.getPaths())) {
     // If this fails, the tests that need the program report why.
     if (typeof need !== 'string') await need().catch(() => undefined);
     else if (isFirstTime(need)) await provide(need);
@@ -28,9 +25,10 @@ function isFirstTime(step: string): boolean {
   return isFirst;
 }
 
-function build(what: string, ...command: string[]): void {
+function build(): void {
+  const command = ['tools/build.js', '--if-changed', '--no-check'];
   const run = spawnSync(process.execPath, command, { cwd: ROOT, stdio: 'inherit' });
-  if (run.status !== 0) throw new Error(`${what} could not be built`);
+  if (run.status !== 0) throw new Error('dist/ could not be built');
 }
 
 /** Stores the path in the environment, or the reason why the program is missing. */

@@ -9,8 +9,8 @@ import { ROOT } from '../../harness/servers/holdfast.ts';
 import { provideJdk } from '../../harness/servers/programs/java.ts';
 import { provideVirtualEnvironment } from '../../harness/servers/programs/languages.ts';
 import { provideTool } from '../../harness/servers/programs/table.ts';
-import { Records } from '../../test/ci/records.ts';
-import { STAGES } from '../../test/ci/stages.ts';
+import { Records } from '../ci/records.ts';
+import { STAGES } from '../ci/stages.ts';
 import {
   checksumsOf,
   FILES,
@@ -49,7 +49,7 @@ function step(title: string): string {
 /** Runs on the image's Node, as every benchmark does, and shows its progress. */
 async function compareSpeed(): Promise<void> {
   console.log('comparing the speed with that of the latest release');
-  const args = ['build/bench/run.js', 'compare'];
+  const args = ['bench/run.ts', 'compare'];
   const child = spawn(process.execPath, args, { cwd: ROOT, env: usersEnv, stdio: 'inherit' });
   // SIGTERM lets it stop its servers.
   process.once('exit', () => child.kill('SIGTERM'));

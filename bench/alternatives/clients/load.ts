@@ -1,5 +1,5 @@
 /**
- * The TypeScript side of main.ts: load.js CLIENT URL CALLERS CONNECTIONS WARMUP_SECONDS SECONDS. It prints how
+ * The TypeScript side of main.ts: load.ts CLIENT URL CALLERS CONNECTIONS WARMUP_SECONDS SECONDS. It prints how
  * many locks the callers acquired and released, in how many seconds, and the CPU seconds.
  */
 import { setTimeout as pause } from 'node:timers/promises';

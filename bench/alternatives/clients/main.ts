@@ -47,7 +47,7 @@ const HERE = join(ROOT, 'bench/alternatives/clients');
 const GO_LOAD = join(ROOT, 'build/clients/go-load');
 
 async function buildTypeScript(): Promise<string[]> {
-  return [(await serverRuntime()).node, fileURLToPath(new URL('./load.js', import.meta.url))];
+  return [(await serverRuntime()).node, fileURLToPath(new URL('./load.ts', import.meta.url))];
 }
 
 async function buildGo(): Promise<string[]> {

@@ -29,7 +29,7 @@ interface Options extends Record<'seconds' | 'warmup' | 'items' | 'processes' | 
   readonly libraries: readonly LibraryName[];
 }
 
-const CHILD = fileURLToPath(new URL('./child.js', import.meta.url));
+const CHILD = fileURLToPath(new URL('./child.ts', import.meta.url));
 /** A row is ended if it takes this much longer than it should. */
 const OVERTIME_SECONDS = 120;
 const LOOP_NAMES = Object.keys(PATTERNS) as PatternName[];

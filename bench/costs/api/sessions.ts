@@ -9,7 +9,7 @@ import { type RunningSystem, startSystem } from '../../system/system.ts';
 import type { CallersResult, CallersSettings, Usage } from './session-callers.ts';
 import { coresByPart } from '../../../loadtest/cpu.ts';
 
-const CALLERS = new URL('./session-callers.js', import.meta.url);
+const CALLERS = new URL('./session-callers.ts', import.meta.url);
 const USAGES: readonly Usage[] = ['plain', 'session', 'short'];
 
 interface Options extends Omit<CallersSettings, 'url' | 'usage'> {

@@ -147,7 +147,7 @@ export class RegionalService {
     const url = [region, ...REGIONS.filter((other) => other !== region)].map(
       (one) => `http://${addressOf(one)}:${HTTP_PORT}`,
     );
-    const program = fileURLToPath(new URL('./traveller.js', import.meta.url));
+    const program = fileURLToPath(new URL('./traveller.ts', import.meta.url));
     const settings = JSON.stringify({ url, apiKey: this.apiKey });
     const [command, ...args] = [...this.network.inside(region), process.execPath, program, settings];
     const child = new Child({ command, args, stdio: ['ignore', 'pipe', 'inherit'] });

@@ -2,7 +2,7 @@
  * A client inside one region, with the addresses of all regions. It acquires and releases locks and prints a
  * line for each.
  *
- *   node traveller.js '{"url":["http://198.19.3.1:7420"],"apiKey":"…"}'
+ *   node traveller.ts '{"url":["http://198.19.3.1:7420"],"apiKey":"…"}'
  */
 import { randomUUID } from 'node:crypto';
 import { Holdfast, type HoldfastOptions } from '../../../src/client/index.ts';

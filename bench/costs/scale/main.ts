@@ -154,6 +154,6 @@ async function main(cluster: Cluster, options: Options): Promise<object> {
 const options = command.opts<Options>();
 await runScenario(command, (cluster) => main(cluster, options));
 if (options.keepReference) {
-  const figures = [join(ROOT, 'build/bench/run.js'), 'figures', 'model', '--from', options.json];
+  const figures = [join(ROOT, 'bench/run.ts'), 'figures', 'model', '--from', options.json];
   execFileSync(process.execPath, figures, { stdio: 'inherit' });
 }

@@ -1,4 +1,4 @@
-"""A server whose responses a test decides. The suite in test/clients uses real servers."""
+"""A server whose responses a test decides. The suite in test/conformance uses real servers."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Which of several servers a client uses. The suite in test/clients has the scenarios with real ones."""
+"""Which of several servers a client uses. The suite in test/conformance has the scenarios with real ones."""
 
 from types import SimpleNamespace
 from typing import cast

@@ -1,4 +1,4 @@
-"""Which outcome a firing reports. The suite in test/clients has the scenarios with real servers."""
+"""Which outcome a firing reports. The suite in test/conformance has the scenarios with real servers."""
 
 import asyncio
 import threading

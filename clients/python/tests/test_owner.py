@@ -1,4 +1,4 @@
-"""The default owner. The suite in test/clients shows it on real servers."""
+"""The default owner. The suite in test/conformance shows it on real servers."""
 
 import json
 import sys
@@ -10,7 +10,7 @@ from holdfast._owner import owner_of, process_owner
 
 
 def test_it_is_cleaned_and_cut_as_in_every_client() -> None:
-    cases = Path(__file__).parents[3] / "test/clients/default-owners.json"
+    cases = Path(__file__).parents[3] / "test/conformance/default-owners.json"
     if not cases.exists():
         pytest.skip("the cases are only in the repository")
     for program, host, pid, owner in json.loads(cases.read_bytes()):

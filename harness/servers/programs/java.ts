@@ -9,7 +9,7 @@ import { installed, requireJava } from '../../../src/cli/dev/programs/sources.ts
 import { cachedInPlace } from './sources.ts';
 import { ROOT } from '../holdfast.ts';
 
-export const JAVA_DRIVER = 'test/clients/drivers/java';
+export const JAVA_DRIVER = 'test/conformance/drivers/java';
 export const JAVA_LOAD = 'bench/alternatives/clients/java';
 export const MAVEN_FLAGS = ['--batch-mode', '--no-transfer-progress', '-f', 'clients/java', '-Pprograms'];
 /** A JVM that starts quickly and uses little CPU time. */

@@ -15,7 +15,7 @@ afterAll(() => folder.remove());
 
 function compare(...args: string[]): Promise<{ code: unknown; stdout: string; stderr: string }> {
   const env = { ...process.env, HOLDFAST_TEST_PATIENT: 'true', INIT_CWD: folder.path };
-  const command = [join(ROOT, 'build/bench/run.js'), 'compare', ...args];
+  const command = [join(ROOT, 'bench/run.ts'), 'compare', ...args];
   return new Promise((resolve) => {
     execFile(process.execPath, command, { cwd: folder.path, env }, (error, stdout, stderr) =>
       resolve({ code: error?.code ?? 0, stdout, stderr }),

@@ -1,4 +1,4 @@
-/** Members that respond, but late. test/network has real ones that lose packets. */
+/** Members that respond, but late. test/e2e/network has real ones that lose packets. */
 import { createServer, type ServerHttp2Stream } from 'node:http2';
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { Method } from '../../../src/storage/etcd/grpc/methods.ts';

@@ -1,4 +1,4 @@
-/** The HTTP transport behind proxies that change paths in ways that nginx does not. test/clients has the real one. */
+/** The HTTP transport behind proxies that change paths in ways that nginx does not. test/conformance has the real one. */
 import { describe, expect, test } from 'vitest';
 import { systemHost } from '../../../../src/client/host.ts';
 import { http } from '../../../../src/client/http-link.ts';

@@ -17,7 +17,7 @@ import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.condition.EnabledIfEnvironmentVariable;
 
-/** ShedLock's contract, against the real server that the Java suite in test/clients/ starts. */
+/** ShedLock's contract, against the real server that the Java suite in test/conformance/ starts. */
 @EnabledIfEnvironmentVariable(named = "HOLDFAST_TEST_URL", matches = ".+")
 class HoldfastLockProviderTest {
   private static final Duration HOUR = Duration.ofHours(1);

@@ -31,7 +31,7 @@ import org.springframework.integration.leader.event.OnGrantedEvent;
 import org.springframework.integration.support.leader.LockRegistryLeaderInitiator;
 
 /**
- * Spring's own leader election, against the real server that the Java suite in test/clients/
+ * Spring's own leader election, against the real server that the Java suite in test/conformance/
  * starts.
  */
 @EnabledIfEnvironmentVariable(named = "HOLDFAST_TEST_URL", matches = ".+")

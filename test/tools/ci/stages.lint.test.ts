@@ -1,0 +1,51 @@
+/** No test file is left out of CI. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { filesOf } from '../../layout/tree.ts';
+import { ROOT } from '../../../harness/servers/holdfast.ts';
+import { NEEDS } from '../../servers/needs.ts';
+import { parseTestFile } from '../../../tools/ci/file-name.ts';
+import { filesOfStage, stageOf, STAGES } from '../../../tools/ci/stages.ts';
+import { listTestFiles } from '../../../tools/ci/test-files.ts';
+
+const listed = listTestFiles();
+
+test('every test file is in test/, and has a stage', () => {
+  const files = filesOf().filter((path) => /\.(test|spec)\.[cm]?[jt]sx?$/.test(path));
+  const staged = listed.filter(stageOf).map(({ path }) => path);
+  expect(files.filter((path) => !staged.includes(path))).toEqual([]);
+});
+
+test.each([
+  ['test/lock/leases.test.ts', 'test'],
+  ['test/a.front.process.test.ts', 'test'],
+  ['test/a.etcd.leases.test.ts', 'leases'],
+  ['test/a.clients.serial.full.test.ts', 'serial.full'],
+  ['test/a.full.test.ts', undefined],
+])('the stage of %s is %s', (path, stage) => expect(stageOf(parseTestFile(path))?.name).toBe(stage));
+
+test('a file that needs more than Node names the kind compute, leases or serial', () => {
+  const inNpmTest = listed.filter((file) => stageOf(file)?.name === 'test');
+  expect(inNpmTest.filter(({ needsOnlyNode }) => !needsOnlyNode)).toEqual([]);
+});
+
+test('every stage has work', () => {
+  const idle = STAGES.filter((stage) => !stage.script && filesOfStage(stage, listed).length === 0);
+  expect(idle).toEqual([]);
+});
+
+test('every row of the needed programs selects a file', () => {
+  expect(NEEDS.filter(([pattern]) => !listed.some(({ path }) => pattern.test(path)))).toEqual([]);
+});
+
+test('every test that the guarantees cite runs in the first level', () => {
+  const page = readFileSync(join(ROOT, 'docs/reference/guarantees.md'), 'utf8');
+  const cited = page.match(/(?<=\.\.\/)test\/[\w./-]+/g)!;
+  // The files in test/e2e/api/ are the suites of one test file.
+  const paths = cited.map((path) =>
+    path.replace(/^test\/e2e\/api\/.*/, 'test/e2e/api.front.process.test.ts'),
+  );
+  const firstLevel = listed.filter((file) => stageOf(file)?.level === 'ci').map(({ path }) => path);
+  expect(paths.filter((path) => !firstLevel.includes(path))).toEqual([]);
+});
