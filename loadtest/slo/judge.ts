@@ -55,6 +55,8 @@ export interface Verdict {
   /** The runs say nothing about the objective: `reasons` has the cause, or else the driver was the limit. */
   readonly inconclusive?: true;
   readonly reasons: readonly string[];
+  /** The rate that the profile asks for, in ops/s. Set if expected rejections made the driver send notably less. */
+  readonly askedRate?: number;
   /** Why the profile did not run. It is not met. */
   readonly skipped?: string;
 }
@@ -100,6 +102,7 @@ export function judge(found: ProfileRuns, cores = Infinity, setting: Setting = {
     reasons.length === 0 && checks.some(({ met }) => !met) && !(diagnosis && isOfLoad(diagnosis));
   const saturation = isSlow ? saturationOf(measured, profile.rate, cores) : undefined;
   const steal = median(measured.map((run) => run.steal ?? 0));
+  const isReduced = sum(tallies.map((tally) => tally.skipped - TOLERANCE * profile.rate * tally.seconds)) > 0;
   const byRun = tallies.map((tally) => ({
     ...decide({ tallies: [tally], targets: {} }).figures!,
     run: tally.run,
@@ -120,6 +123,7 @@ export function judge(found: ProfileRuns, cores = Infinity, setting: Setting = {
     ...(isSlow && steal >= NOTABLE_STEAL && { steal }),
     ...(diagnosis && { diagnosis }),
     ...(status === 'inconclusive' && !skipped && { inconclusive: true }),
+    ...(isReduced && { askedRate: profile.rate }),
     ...(skipped && { skipped }),
   };
 }

@@ -16,6 +16,7 @@ import {
   missedHeading,
   missedText,
   ms,
+  rateNotes,
   rowsOf,
   setupText,
   targetName,
@@ -105,6 +106,7 @@ function verdictTables({ profiles, verdicts, isQuick }: Outcome): Table[] {
   const outliers = verdicts.flatMap(({ profile, outliers }) => outliers.map((text) => [profile, text]));
   const tables: Table[] = [
     [['profile', missedHeading(verdicts, isQuick).toLowerCase()], ...missed],
+    [['profile', 'rate'], ...verdicts.flatMap((one) => rateNotes(one).map((text) => [one.profile, text]))],
     [['profile', 'waits'], ...verdicts.flatMap((one) => waitsNotes(one).map((text) => [one.profile, text]))],
     [['profile', 'unusual runs'], ...outliers],
   ];

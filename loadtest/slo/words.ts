@@ -44,6 +44,15 @@ export function waitsNotes({ waits, checks }: Verdict): string[] {
   return [waitsText(waits) + hint];
 }
 
+/** Explains why less than the profile's rate was sent. */
+export function rateNotes({ askedRate }: Verdict): string[] {
+  return askedRate === undefined
+    ? []
+    : [
+        'a rejected acquire has no release, so the expected rejections lowered the load. To send more, raise "rate"',
+      ];
+}
+
 /** "2.34 ms", "99.8 %". */
 export function valueText(target: TargetName, value: number | undefined): string {
   if (value === undefined) return 'not measured';
@@ -99,8 +108,16 @@ export function setupText({ isStretch, members = 1, target, driver, drivers }: O
   return `${isStretch ? 'Stretch goals' : 'Service levels'} on ${target ?? membersText(members)}${load}.`;
 }
 
-/** "met", "MISSED", "inconclusive" or "skipped"; for a quick run, "works" or "BROKEN". */
+/** The verdict, with the rate that was sent if that was lower than planned: "met at 260 of 500 ops/s". */
 export function verdictText(verdict: Verdict, isQuick: boolean): string {
+  const { askedRate, figures, inconclusive } = verdict;
+  const word = verdictWord(verdict, isQuick);
+  if (askedRate === undefined || figures === undefined || inconclusive || isQuick) return word;
+  return `${word} at ${whole(figures.offered)} of ${whole(askedRate)} ops/s`;
+}
+
+/** "met", "MISSED", "inconclusive" or "skipped"; for a quick run, "works" or "BROKEN". */
+function verdictWord(verdict: Verdict, isQuick: boolean): string {
   if (verdict.skipped) return 'skipped';
   // A smoke test that was interrupted before its run has found nothing broken.
   const hasRun = verdict.byRun.length + verdict.died.length > 0;
@@ -128,7 +145,9 @@ export function tableText(verdicts: readonly Verdict[], isQuick: boolean): strin
     ...verdicts.flatMap(({ profile, skipped }) =>
       skipped ? `\n${profile} was skipped, because ${skipped}.` : [],
     ),
-    ...verdicts.flatMap((verdict) => waitsNotes(verdict).map((text) => `\n${verdict.profile}: ${text}.`)),
+    ...verdicts.flatMap((verdict) =>
+      [...rateNotes(verdict), ...waitsNotes(verdict)].map((text) => `\n${verdict.profile}: ${text}.`),
+    ),
     ...verdicts.flatMap(({ profile, outliers }) => outliers.map((text) => `\n${profile}: ${text}.`)),
     ...(missed.length === 0
       ? []
@@ -214,7 +233,7 @@ export function summaryOf(outcome: Outcome): string {
 
 /** Why the outcome has not passed. */
 export function failureText({ verdicts, isQuick, isInterrupted }: Outcome): string {
-  const words = verdicts.map((verdict) => verdictText(verdict, isQuick));
+  const words = verdicts.map((verdict) => verdictWord(verdict, isQuick));
   if (words.includes('MISSED') || words.includes('BROKEN')) return isQuick ? 'SOMETHING IS BROKEN' : 'FAILED';
   if (isInterrupted) return 'INTERRUPTED';
   return words.includes('inconclusive') ? 'INCONCLUSIVE' : 'INCOMPLETE';

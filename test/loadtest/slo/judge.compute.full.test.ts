@@ -272,6 +272,22 @@ test.each([
   expect(judge(newFound({ runs })).met).toBe(met);
 });
 
+test('the verdict names the rate that was sent, if expected rejections have lowered it', () => {
+  const judged = (rejected: number) => {
+    const run = newRun({
+      offered: 500 - rejected / 2,
+      achieved: 500 - rejected,
+      refusals: { lock_held: rejected },
+      skippedByKind: { release: rejected },
+    });
+    return judge(newFound({ runs: [run] }));
+  };
+  expect(verdictText(judged(480), false)).toBe('met at 260 of 500 ops/s');
+  expect(tableText([judged(480)], false)).toContain('steady: a rejected acquire has no release');
+  expect(verdictText(judged(4), false)).toBe('met');
+  expect(tableText([judged(4)], false)).not.toContain('rejected');
+});
+
 test('the achieved share is of the whole rate, also if failed acquires had no releases', () => {
   const runs = [newRun({ offered: 465_363, achieved: 324_318, errors: { overloaded: 270_000 } })];
   const verdict = judge(newFound({ profile: newProfile({ rate: 600_000 }), runs }));
