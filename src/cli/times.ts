@@ -1,8 +1,8 @@
 /**
  * How every command reads a time. One with a zone is exact, one without is in this machine's zone, and a day alone
- * begins at midnight UTC, like the days of the audit archive and the keys file.
+ * begins at midnight UTC, like the days of the audit archive and the keys file. At the end of a range, a day is included.
  */
-import { readIsoTime } from '../platform/config/schema.ts';
+import { readIsoTime, readRangeEnd } from '../platform/config/schema.ts';
 import { quoted } from './client/text.ts';
 import { CommandError, Exit } from './exit.ts';
 
@@ -26,6 +26,11 @@ export function timeOf(text: string, flag: string): string {
   const ms = parseTime(text);
   if (!Number.isNaN(ms)) return new Date(ms).toISOString();
   throw new CommandError(Exit.usage, `${flag} is ${quoted(text)}; allowed: ${TIME_FORMS}`);
+}
+
+/** Like `timeOf`, for the inclusive end of a range. @throws CommandError */
+export function rangeEndOf(text: string, flag: string): string {
+  return readRangeEnd(text) ?? timeOf(text, flag);
 }
 
 /** `2026-12-18T08:12:00.000Z (2026-12-18 03:12:00 in America/New_York)` */

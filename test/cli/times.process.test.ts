@@ -87,3 +87,25 @@ it('every command reads a time without a zone locally, and says how', async () =
   expect(key.stderr).toContain(`it expires at 2999-01-31T17:00:00.000Z (2999-01-31 12:00:00 in ${TZ})`);
   expect(readFileSync(join(folder.path, 'keys.yaml'), 'utf8')).toContain('2999-01-31T17:00:00.000Z');
 });
+
+it('a range that ends with a day includes that day', async () => {
+  const folder = await temporaryFolder();
+  onTestFinished(() => folder.remove());
+  const server = await startHoldfast({ folder: folder.path, args: ['--audit', 'audit', '--workers', '1'] });
+  onTestFinished(() => server.kill());
+  const http = new HttpClient(server.url);
+  await http.acquire('deploy', { ttlMs: 600_000 });
+  const eventsOf = async (query: string): Promise<{ time: string }[]> =>
+    (await http.call('GET', `/v1/locks/deploy/history?${query}`)).body.events;
+  const [{ time }] = await eventsOf('');
+  const day = time.slice(0, 10);
+  const dayBefore = new Date(Date.parse(day) - 1).toISOString().slice(0, 10);
+  expect(await eventsOf(`from=${day}&to=${day}`)).toMatchObject([{ time }]);
+  expect(await eventsOf(`to=${dayBefore}`)).toEqual([]);
+  const words = ['audit', 'history', 'deploy', '--from', day, '--to', day];
+  expect(await holdfast(words, folder.path, { TZ: 'UTC', HOLDFAST_URL: server.url })).toEqual({
+    code: 0,
+    stdout: expect.stringContaining(`${time}\tgranted`),
+    stderr: `holdfast: --from is read as ${day}T00:00:00.000Z\nholdfast: --to is read as ${day}T23:59:59.999Z\n`,
+  });
+});

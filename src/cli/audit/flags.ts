@@ -13,7 +13,7 @@ import type { AtFlags, HistoryFlags } from '../client/history.ts';
 import type { VerifyFlags } from './verify.ts';
 import type { SinkFlags } from './sink.ts';
 import { choice, integer } from '../flag-values.ts';
-import { describeTime, isDay, TIME_FORMS, timeOf } from '../times.ts';
+import { describeTime, isDay, rangeEndOf, TIME_FORMS, timeOf } from '../times.ts';
 
 const EVENTS = 100;
 const EVENTS_MAX = 1_000_000;
@@ -78,7 +78,7 @@ function withExactTimes<Flags extends AtFlags>(flags: Flags): Flags {
   for (const name of ['at', 'from', 'to'] as const) {
     const text = flags[name];
     if (text === undefined) continue;
-    const time = (exact[name] = timeOf(text, `--${name}`));
+    const time = (exact[name] = (name === 'to' ? rangeEndOf : timeOf)(text, `--${name}`));
     if (!flags.json && time !== text)
       process.stderr.write(`holdfast: --${name} is read as ${describeTime(time)}\n`);
   }
@@ -270,6 +270,6 @@ function withRange(command: Command): Command {
     .option('--namespace <name>', 'with --postgres: the namespace of the lock or the principal')
     .option('--cluster <id>', 'with --postgres: only events of this cluster, if the database has several')
     .option('--from <time>', `only events from then on: ${TIME_FORMS}`)
-    .option('--to <time>', 'only events up to this time')
+    .option('--to <time>', 'only events up to this time; a day is included')
     .option('--limit <count>', 'number of most recent events to show', integer(1, EVENTS_MAX), EVENTS);
 }

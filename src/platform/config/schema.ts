@@ -54,3 +54,8 @@ export function readIsoTime(text: string): string | undefined {
   // Times are compared as strings, which needs years of four digits.
   return /^\d/.test(time) ? time : undefined;
 }
+
+/** Like `readIsoTime`, for the inclusive end of a range: a day alone means its last millisecond in UTC. */
+export function readRangeEnd(text: string): string | undefined {
+  return readIsoTime(z.iso.date().safeParse(text).success ? `${text}T23:59:59.999Z` : text);
+}

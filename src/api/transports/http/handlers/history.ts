@@ -12,7 +12,7 @@ import {
   NoAuditLog,
   type Query,
 } from '../../../../audit/query.ts';
-import { readIsoTime } from '../../../../platform/config/schema.ts';
+import { readIsoTime, readRangeEnd } from '../../../../platform/config/schema.ts';
 import { LIMITS } from '../../../../platform/limits.ts';
 import { checkName } from '../../../../protocol/field-checks.ts';
 import type { Routing } from '../../../../cluster/routing/routing.ts';
@@ -101,10 +101,14 @@ function readRange(exchange: Exchange, given: ReadonlyMap<string, string>): Rang
 }
 
 /** Returns the time in the format that events use, or undefined if the parameter is missing or invalid. */
-function readTime(exchange: Exchange, given: ReadonlyMap<string, string>, name: string): string | undefined {
+function readTime(
+  exchange: Exchange,
+  given: ReadonlyMap<string, string>,
+  name: 'from' | 'to',
+): string | undefined {
   const text = given.get(name);
   if (text === undefined) return undefined;
-  const time = readIsoTime(text);
+  const time = name === 'to' ? readRangeEnd(text) : readIsoTime(text);
   if (time === undefined) exchange.problem(`query/${name}`, 'must be a time such as 2026-12-18T03:12:00Z');
   return time;
 }
