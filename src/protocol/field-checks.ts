@@ -214,7 +214,8 @@ export function tokenText(bytes: Uint8Array, at: number, length: number): string
   return text;
 }
 
-const decoder = new TextDecoder();
+/** Without `ignoreBOM`, a name or owner would lose a leading U+FEFF. */
+const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
 /** Decodes UTF-8. Short ASCII strings are built in JavaScript, because a call to the decoder costs more. */
 export function decodeText(bytes: Uint8Array, at: number, length: number): string {

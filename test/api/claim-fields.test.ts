@@ -20,7 +20,7 @@ import { Client, jsonResponses } from './rig/sockets.ts';
 
 const SESSION = { sessionId: TOKEN, ttlMs: 600_000 };
 const text = fc.string({
-  unit: fc.constantFrom('a', ' ', '"', '\\', 'ü', '🔒'),
+  unit: fc.constantFrom('a', ' ', '"', '\\', 'ü', '🔒', '\ufeff'),
   minLength: 1,
   maxLength: 30,
 });

@@ -39,6 +39,17 @@ describe('a forced release', () => {
     expect(rig.run({ kind: 'renew', name: 'n', token: 'uuid:b' }).code).toBe('not_held');
   });
 
+  it('is dumped with the byte-order marks that begin its texts', () => {
+    take('a');
+    rig.seal();
+    const texts = { reason: '\ufeffstuck', principal: '\ufeffops' };
+    force({ metadata: texts.reason, principal: texts.principal });
+    rig.seal();
+    expect(describeEntry(rig.entries[1])).toMatchObject([
+      { reason: texts.reason, principal: texts.principal },
+    ]);
+  });
+
   it('with a fencing token ends only that claim, not a newer one', () => {
     take('a', shared);
     take('b', shared);

@@ -6,8 +6,8 @@ import { DURATION_UNITS } from '../../platform/duration.ts';
 import type { Held, Waiter } from '../../protocol/claim-fields.ts';
 import type { LockHolder } from '../../protocol/responses.ts';
 
-/** Control characters, line separators, and marks that change the direction of what follows. */
-const UNPRINTABLE = /[\p{Cc}\p{Cs}\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]/gu;
+/** Control characters, line separators, marks that change the direction of what follows, and the byte-order mark. */
+const UNPRINTABLE = /[\p{Cc}\p{Cs}\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069\ufeff]/gu;
 
 /** Returns one line in which these characters are escaped, such as `\u001b`. */
 export function printable(text: string): string {

@@ -21,7 +21,8 @@ import { stubKindOf } from '../transitions.ts';
 const REASONS = ['', 'released', 'expired', 'forced', 'session_ended'] as const;
 const WITHDRAW_REASONS = ['', 'released', 'cancelled', 'wait_timeout', 'lost'] as const;
 const NAMESPACE_END = 0;
-const decoder = new TextDecoder();
+/** Without `ignoreBOM`, a name or owner would lose a leading U+FEFF. */
+const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
 export interface ClaimDescription {
   /** Absent: the default namespace. */

@@ -58,7 +58,10 @@ function jsonOf(field: ClaimField, response: OpResponse, request: JsonRequest | 
     case 'waitedMs':
       return `${response.waitedMs}`;
     case 'metadata':
-      return decodeText(response.metadataBytes, response.metadataAt, response.metadataLength) || UNSET;
+      // Up to 0.13.0, binary clients could store metadata that begins with U+FEFF, which is not valid inside JSON.
+      return (
+        decodeText(response.metadataBytes, response.metadataAt, response.metadataLength).trimStart() || UNSET
+      );
   }
 }
 

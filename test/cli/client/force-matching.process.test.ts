@@ -41,3 +41,18 @@ it('spares a new holder, and names the claim that had already ended', async () =
   expect((await http.get('pool')).body.holders).toMatchObject([{ owner: 'newcomer' }]);
   expect(stdout).toContain(`1 of 2 claims released; 1 had already ended:\npool\t${first.fencingToken}\n`);
 });
+
+it('frees a lock whose name and owner begin with a byte-order mark', async () => {
+  const server = await startHoldfast({ folder, args: ['--workers', '1'] });
+  onTestFinished(() => server.kill());
+  const http = new HttpClient(server.url);
+  const [name, owner] = ['\ufeff4711', '\ufeffimport'];
+  await http.acquire(name, { owner, ttlMs: 600_000 });
+  await http.acquire('4711', { owner: 'import', ttlMs: 600_000 });
+  const listed = await http.call('GET', `/v1/locks?${new URLSearchParams({ owner })}`);
+  expect(listed.body.locks).toMatchObject([{ name, holders: [{ owner }] }]);
+  const words = ['force-release', '--owner', owner, '--yes', '--reason', 'it hangs'];
+  expect(await holdfast(words, folder, { HOLDFAST_URL: server.url })).toMatchObject({ code: 0 });
+  expect((await http.get(name)).body.held).toBe(false);
+  expect((await http.get('4711')).body.held).toBe(true);
+});

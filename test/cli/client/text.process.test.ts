@@ -32,6 +32,7 @@ describe('durations', () => {
 describe('user text', () => {
   it('is escaped for terminals, and stays readable', async () => {
     expect(printable('größe 😀\u001b[2J\n')).toBe('größe 😀\\u001b[2J\\u000a');
+    expect(printable('\ufeff4711')).toBe('\\ufeff4711');
     expect(quoted('a"\u202e')).toBe('"a\\"\\u202e"');
     await fc.assert(
       fc.property(fc.string({ unit: 'binary' }), (text) => {

@@ -147,6 +147,18 @@ scenario('odd names reach the server unchanged', async ({ client, witness, name 
   }
 });
 
+scenario('a name and an owner keep a leading byte-order mark', async ({ client, witness, name }) => {
+  const [marked, owner] = [`\ufeff${name}`, '\ufeffimport'];
+  const readUntil = await client.watch(marked);
+  const { fencingToken } = await client.acquire(marked, { owner });
+  const expected = { name: marked, holders: [{ fencingToken, owner }] };
+  expect(await witness.get(marked)).toMatchObject(expected);
+  expect(await client.get(marked)).toMatchObject(expected);
+  expect(await client.list({ prefix: marked, owner })).toMatchObject([expected]);
+  await readUntil(({ holders }) => holders[0]?.owner === owner);
+  expect(await client.forceRelease(marked, 'test')).toBe(1);
+});
+
 scenario('an invalid name fails alone, even in a wait', async ({ client, name }) => {
   const invalid = ['', '.', '..', 'a\nb', 'a\0', 'x'.repeat(513), 'é'.repeat(257)];
   const failing = invalid.map((one) => client.acquire(one, WAIT));
