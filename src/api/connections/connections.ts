@@ -54,6 +54,9 @@ export class Connections implements Rejecter {
     throw error;
   };
   onOverloaded: (reason: OverloadReason) => void = () => {};
+  private readonly closing = new AbortController();
+  /** Aborted by `shutDown`, for requests that are between two queries (ask.ts). */
+  readonly closed: AbortSignal = this.closing.signal;
   private readonly byNumber = new ConnectionTable<Connection>();
   private unflushed: Connection[] = [];
   private readonly defer: (run: () => void) => void;
@@ -169,6 +172,7 @@ export class Connections implements Rejecter {
   }
 
   shutDown(): void {
+    this.closing.abort();
     for (const connection of [...this.byNumber.values()]) connection.shutDown();
   }
 }

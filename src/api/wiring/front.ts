@@ -2,6 +2,7 @@
  * The front runs on the main thread and owns the sockets of the process (`transports/`). It reads requests from
  * HTTP and WebSockets, and passes them to its core (front-core.ts). It does no other I/O.
  */
+import { setImmediate } from 'node:timers/promises';
 import { randomBytes } from 'node:crypto';
 import type { AuditTrail } from '../../audit/query.ts';
 import type { Callers } from '../../platform/config/access/keys.ts';
@@ -192,8 +193,10 @@ export class Front {
   }
 
   /** Closes everything. WebSockets are closed with 1012, and open HTTP requests get a last response. */
-  close(): Promise<void> {
+  async close(): Promise<void> {
     this.core.close();
+    // Listings and reports respond once their promises have settled.
+    await setImmediate();
     this.dependencies.auth.close();
     return this.dependencies.listener.close();
   }

@@ -21,8 +21,8 @@ export function writeJsonResponse(target: GrowingBytes, id: number, json: string
 }
 
 /** Returns undefined for the empty page of a version that doesn't know the query. */
-export function readJsonResponse<T>({ detailBytes, detailAt, detailLength }: OpResponse): T | undefined {
-  const text = Buffer.from(detailBytes.buffer, detailBytes.byteOffset + detailAt, detailLength);
+export function readJsonResponse<T>(section: Uint8Array): T | undefined {
+  const text = Buffer.from(section.buffer, section.byteOffset, section.length);
   // Unlike JSON, a page has a 0 byte: its count of locks.
   return text.includes(0) ? undefined : (JSON.parse(text.toString()) as T);
 }

@@ -148,5 +148,6 @@ test('an activity report is read back', () => {
   const response = new OpResponse();
   writeJsonResponse(out, 7, '{"ops":{}}');
   readResponse(out, 0, response);
-  expect([response.id, readJsonResponse(response)]).toEqual([7, { ops: {} }]);
+  const section = response.detailBytes.subarray(response.detailAt, response.detailAt + response.detailLength);
+  expect([response.id, readJsonResponse(section)]).toEqual([7, { ops: {} }]);
 });

@@ -1,7 +1,6 @@
 /** Lists all locks again and again, in small pages that it requests from random processes. */
-import type { Exchange } from '../../../src/api/transports/http/exchange.ts';
-import { submitListing } from '../../../src/api/transports/http/handlers/listing.ts';
-import type { HttpContext } from '../../../src/api/transports/http/handlers/ops.ts';
+import { readCursor } from '../../../src/api/multi-step/listing/cursor.ts';
+import { listPage, type ListRequest } from '../../../src/api/multi-step/listing/listing.ts';
 import type { ListingRecord } from '../checks/history.ts';
 import type { Cluster } from '../cluster.ts';
 import type { Client } from './client.ts';
@@ -13,38 +12,37 @@ export function list(cluster: Cluster, client: Client): void {
     if (client.stopped) return;
     const listing: ListingRecord = { sentAt: client.now, endedAt: Infinity, locks: [] };
     client.history.listings.push(listing);
-    requestPage(cluster, client, listing, '');
+    requestPage(cluster, client, listing);
     list(cluster, client);
   });
 }
 
 /** After a rejection, the listing stays incomplete. */
-function requestPage(cluster: Cluster, client: Client, listing: ListingRecord, cursor: string): void {
+function requestPage(cluster: Cluster, client: Client, listing: ListingRecord, cursor?: string): void {
   const { callers } = cluster;
   const identity = callers.identityOf(client.name);
-  const exchange: Partial<Exchange> = {
-    query: `limit=${client.random.pick([1, 5, 100])}${cursor}`,
-    identity,
-    problems: [],
-    guard: (work) => work(),
-    fault: () => undefined,
-    json: (_, body) => {
-      const { locks, nextCursor } = JSON.parse(String(body)) as Pick<ListingRecord, 'locks'> & {
+  const limit = client.random.pick([1, 5, 100]);
+  cluster.inFront(client.random, ({ front }) => {
+    const { routing, connections, coordinators, settings } = front.core;
+    const { clock, requestTimeoutMs } = settings;
+    const request: ListRequest = {
+      listed: 'locks',
+      prefix: Buffer.alloc(0),
+      owner: Buffer.alloc(0),
+      limit,
+      from: readCursor(cursor, routing.slots)!,
+      withSessions: undefined,
+    };
+    const context = { routing, connections, coordinators, clock, requestTimeoutMs };
+    void listPage(context, identity, request, new AbortController().signal).then((page) => {
+      if ('code' in page) return;
+      const { locks, nextCursor } = JSON.parse(`{${page.members}}`) as Pick<ListingRecord, 'locks'> & {
         nextCursor?: string;
       };
       for (const lock of locks)
         listing.locks.push({ ...lock, name: callers.nameOf(identity.namespace, lock.name) });
       if (nextCursor === undefined) listing.endedAt = client.now;
-      else requestPage(cluster, client, listing, `&cursor=${nextCursor}`);
-    },
-  };
-  cluster.inFront(client.random, ({ front }) => {
-    const { routing, connections, settings } = front.core;
-    const { clock, requestTimeoutMs } = settings;
-    submitListing(
-      { routing, connections, clock, requestTimeoutMs } as HttpContext,
-      exchange as Exchange,
-      'locks',
-    );
+      else requestPage(cluster, client, listing, nextCursor);
+    });
   });
 }

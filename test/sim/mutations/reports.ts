@@ -44,7 +44,7 @@ export const REPORT_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'a listing ignores slots that no page covers',
-    file: 'src/api/transports/http/handlers/listing.ts',
+    file: 'src/api/multi-step/listing/listing.ts',
     find: 'if (this.hasGap(next))',
     replace: 'if (false)',
     profile: 'side',

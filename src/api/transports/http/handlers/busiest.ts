@@ -2,7 +2,7 @@
 import { LIMITS } from '../../../../platform/limits.ts';
 import type { TopResponse, TopLock, TopQuery, TopState } from '../../../../protocol/binary/top.ts';
 import type { Top, TopHistory } from '../../../../protocol/responses.ts';
-import type { ListScope } from './list-scope.ts';
+import type { ListScope } from '../../../multi-step/listing/list-scope.ts';
 
 export const STEP_MS = 60_000;
 const FREE: TopState = { heldMs: 0, queueLength: 0, holders: [] };

@@ -9,7 +9,7 @@ import type { LockState } from '../../../../protocol/responses.ts';
 import type { Clock } from '../../../../platform/clock.ts';
 import type { Coordinators } from '../../../multi-step/coordinators.ts';
 import type { Exchange } from '../exchange.ts';
-import { SessionOwners } from './session-owners.ts';
+import { SessionOwners } from '../../../multi-step/listing/session-owners.ts';
 
 interface Context {
   readonly clock: Clock;

@@ -1,11 +1,11 @@
 /** Finds the owners of the sessions in a listing or report. Only a session's home has its owner; its locks are in other slots. */
-import type { Clock } from '../../../../platform/clock.ts';
-import { CODES, codeOfWire, type ErrorCode } from '../../../../platform/errors.ts';
-import { Kind, Op, SESSION_KEY } from '../../../../platform/op.ts';
-import type { ListedSession } from '../../../../protocol/binary/page.ts';
-import { OpResponse, readResponse } from '../../../../protocol/binary/response.ts';
-import { decodeText } from '../../../../protocol/field-checks.ts';
-import type { Coordinator } from '../../../multi-step/coordination.ts';
+import type { Clock } from '../../../platform/clock.ts';
+import { CODES, codeOfWire, type ErrorCode } from '../../../platform/errors.ts';
+import { Kind, Op, SESSION_KEY } from '../../../platform/op.ts';
+import type { ListedSession } from '../../../protocol/binary/page.ts';
+import { OpResponse, readResponse } from '../../../protocol/binary/response.ts';
+import { decodeText } from '../../../protocol/field-checks.ts';
+import type { Coordinator } from '../coordination.ts';
 
 /** Reads that one listing has open at once. */
 const OPEN_READS_MAX = 128;

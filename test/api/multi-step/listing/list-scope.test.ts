@@ -2,7 +2,7 @@ import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { Right } from '../../../../src/platform/config/access/rights.ts';
 import { Identity } from '../../../../src/api/identity/identity.ts';
-import { ListScope, type Position } from '../../../../src/api/transports/http/handlers/list-scope.ts';
+import { ListScope, type Position } from '../../../../src/api/multi-step/listing/list-scope.ts';
 
 const identityOf = (prefixes?: string[], namespace = 'default', rights: Right[] = ['read']): Identity =>
   new Identity({ principal: 'p', namespace, prefixes, rights });

@@ -6,7 +6,7 @@
  * the extra locks are filtered out here. The cursor must not reveal the name of a hidden lock either: if a
  * page ended at one, the cursor advances to where the next visible lock may be.
  */
-import type { Identity } from '../../../identity/identity.ts';
+import type { Identity } from '../../identity/identity.ts';
 
 /** A position in a listing, which is ordered by slot, then by the bytes of the key. */
 export interface Position {

@@ -1,0 +1,332 @@
+/**
+ * Builds one page of a listing of locks or jobs out of pages from the terms that own slots, in this process and in
+ * others.
+ *
+ * Locks are ordered by slot, then by the bytes of their name. A cursor is a position in
+ * that order. Each term lists only its own slots and may stop early, so the combined
+ * page is complete only up to the earliest position where one of them stopped. Slots may
+ * change owners meanwhile. If two pages cover the same slot, the first one counts. If no
+ * page covers a slot, the list would have a gap, so it is not returned.
+ *
+ * Each step queries only the owners of the next slots, for about their share of the missing locks. The first
+ * step queries a few, and what they return shows how many the next one needs.
+ *
+ *   querying ─ a page from each term ─► responded
+ *     ▲ └─ a slot without an owner, a term that ended ─► waiting ─ no time left ─► rejected
+ *     └──────── after LIMITS.resumeMs, doubled each time ──┘
+ *
+ * With `sessionOwners`, the owners of the page's sessions are read last. With `owner` too, a search for that owner's
+ * sessions comes first, so that the terms can leave out nearly all locks of other sessions.
+ */
+import type { Routing } from '../../../cluster/routing/routing.ts';
+import { nextBackoffMs } from '../../../platform/backoff.ts';
+import type { Clock } from '../../../platform/clock.ts';
+import { CODES, type ErrorCode } from '../../../platform/errors.ts';
+import { LIMITS } from '../../../platform/limits.ts';
+import {
+  ListPage,
+  readJobEntry,
+  readListCover,
+  readListEntry,
+  readListPage,
+} from '../../../protocol/binary/page.ts';
+import { queryOp } from '../../../protocol/binary/queries.ts';
+import { OpResponse, type ResponseBytes, readClaimEntry } from '../../../protocol/binary/response.ts';
+import { renderHeld } from '../../../protocol/claim-fields.ts';
+import { decodeText } from '../../../protocol/field-checks.ts';
+import { renderState } from '../../../protocol/json/response.ts';
+import type { Rejection } from '../../admission/gate.ts';
+import type { Connections } from '../../connections/connections.ts';
+import type { Identity } from '../../identity/identity.ts';
+import type { Coordinators } from '../coordinators.ts';
+import { writeCursor } from './cursor.ts';
+import { ListScope, type Position } from './list-scope.ts';
+import { type ListedHolder, SessionOwners } from './session-owners.ts';
+import { searchSessions } from './session-search.ts';
+import { queryTerms } from './term-queries.ts';
+
+/** After this many steps, a listing returns a shorter page. Each step takes a round trip to the shards. */
+const LIST_STEPS_MAX = 16;
+
+export interface ListingContext {
+  readonly connections: Connections;
+  readonly routing: Routing;
+  readonly coordinators: Pick<Coordinators, 'sessions'>;
+  readonly clock: Clock;
+  readonly requestTimeoutMs: number;
+}
+
+export interface Page {
+  /** The list and its cursor as JSON, without braces. */
+  readonly members: string;
+}
+
+export interface ListRequest {
+  readonly listed: 'locks' | 'jobs';
+  readonly prefix: Buffer;
+  readonly owner: Buffer;
+  readonly limit: number;
+  readonly from: Position;
+  readonly withSessions: true | undefined;
+}
+
+interface Found extends Position {
+  /** The state of the lock, or the job, as JSON, without braces. */
+  readonly members: string;
+  /** Only with `sessionOwners`. */
+  readonly holders: readonly ListedHolder[];
+}
+
+/** The list is complete up to this position. */
+interface Bound extends Position {
+  /** The step asked for no more. Otherwise a worker has reached one of its own limits, and the page ends. */
+  readonly isPlanned: boolean;
+}
+
+/** What a page shows, and where the next one begins. */
+interface Merged {
+  readonly shown: readonly Found[];
+  readonly next: Position | undefined;
+}
+
+/** Error codes that mean that some slots have no owner yet, so the listing is retried. */
+const UNSERVED: ReadonlySet<ErrorCode> = new Set(['shard_unavailable', 'moving', 'not_owner']);
+
+const GAP: Rejection = {
+  code: 'shard_unavailable',
+  detail: 'Some slots have no owner at the moment, so the list would be incomplete.',
+};
+const NO_HOLDERS: readonly ListedHolder[] = [];
+
+/** @param signal the caller has left, so the result no longer matters */
+export async function listPage(
+  context: ListingContext,
+  identity: Identity,
+  request: ListRequest,
+  signal: AbortSignal,
+): Promise<Page | Rejection> {
+  const scope = ListScope.of(identity, request.prefix);
+  if (scope === undefined) return { code: 'forbidden', detail: identity.rejectTo('read') };
+  const page = await new Listing(context, identity, request, scope, signal).run();
+  return 'members' in page || CODES[page.code].status === 503 ? page : { ...page, code: 'shard_unavailable' };
+}
+
+class Listing {
+  private readonly context: ListingContext;
+  private readonly identity: Identity;
+  private readonly query: ListRequest;
+  private readonly scope: ListScope;
+  private readonly signal: AbortSignal;
+  private readonly receivedAt: number;
+  /** The locks of the earlier steps, in order, and those of this step. */
+  private listed: Found[] = [];
+  private found: Found[] = [];
+  private from: Position;
+  private steps = 1;
+  /** How many terms this step queries at most, and how many locks each may return. */
+  private terms: number = LIMITS.listTermsMin;
+  private termLimit = 0;
+  /** 1 for each slot that a page has covered. */
+  private readonly covered: Uint8Array;
+  private readonly response = new OpResponse();
+  private readonly page = new ListPage();
+  /** Undefined if the list is complete to its end. */
+  private bound: Bound | undefined;
+  private delayMs: number = LIMITS.resumeMs;
+
+  constructor(
+    context: ListingContext,
+    identity: Identity,
+    query: ListRequest,
+    scope: ListScope,
+    signal: AbortSignal,
+  ) {
+    this.context = context;
+    this.identity = identity;
+    this.query = query;
+    this.scope = scope;
+    this.signal = signal;
+    this.from = query.from;
+    this.covered = new Uint8Array(context.routing.slots);
+    this.receivedAt = context.clock.now();
+  }
+
+  async run(): Promise<Page | Rejection> {
+    const { context, query, receivedAt, signal } = this;
+    const needsFilter = query.withSessions && query.owner.length > 0;
+    const filter = needsFilter ? await searchSessions(context, query.owner, receivedAt, signal) : undefined;
+    for (;;) {
+      const step = (await this.collect(filter)) ?? this.merge();
+      if (step === 'unfinished') continue;
+      if ('shown' in step) return this.render(step);
+      if (!UNSERVED.has(step.code) || !this.hasTimeToRetry) return step;
+      await this.backOff();
+      if (signal.aborted) return { code: 'cancelled', detail: '' };
+      if (context.connections.closed.aborted) return { code: 'draining', detail: '' };
+    }
+  }
+
+  /** Adds a page from each owner of the next slots. */
+  private async collect(sessionFilter: Uint8Array | undefined): Promise<Rejection | undefined> {
+    const all = this.context.routing.shares(this.from.slot).sort((a, b) => a.first - b.first);
+    const shares = all.slice(0, this.terms);
+    const unasked = all.at(shares.length);
+    this.bound = unasked && { slot: unasked.first, key: Buffer.alloc(0), isPlanned: true };
+    this.found = [];
+    this.covered.fill(0);
+    if (shares.length === 0) return undefined;
+    // Locks are spread unevenly, so each term may return several times its share.
+    const share = Math.ceil(this.missing / shares.length);
+    this.termLimit = Math.min(this.missing, LIMITS.listTermsMin * share);
+    const { listed, owner, withSessions } = this.query;
+    const op = queryOp({
+      type: listed === 'jobs' ? 'jobs' : 'list',
+      prefix: this.scope.keyPrefix,
+      owner,
+      cursor: this.from,
+      limit: this.termLimit,
+      withSessions,
+      sessionFilter,
+    });
+    op.receivedAt = this.receivedAt;
+    const pages = await queryTerms(this.context, op, shares, this.signal);
+    if (pages.code !== undefined) return { code: pages.code, detail: '' };
+    for (const page of pages.body) this.addPage(page);
+    return undefined;
+  }
+
+  private get missing(): number {
+    return this.query.limit - this.listed.length;
+  }
+
+  private addPage(source: ResponseBytes): void {
+    const end = source.length;
+    const { page, response, scope } = this;
+    const isJobs = this.query.listed === 'jobs';
+    const entries: Found[] = [];
+    let at = readListPage(source, 0, end, page);
+    for (let i = 0; i < page.count; i++) {
+      at = isJobs ? readJobEntry(source, at, end, page) : readListEntry(source, at, end, page, response);
+      const key = Buffer.from(source.bytes.subarray(page.keyAt, page.keyAt + page.keyLength));
+      const nameBytes = scope.nameOf(key);
+      const name = JSON.stringify(decodeText(nameBytes, 0, nameBytes.length));
+      const members = isJobs
+        ? `"name":${name},"last":${decodeText(source.bytes, page.stateAt, at - page.stateAt)}`
+        : renderState(source, response, name) + (page.held ? `,${renderHeld(page.held)}` : '');
+      entries.push({
+        slot: page.slot,
+        key,
+        members,
+        holders: page.hasSessions ? this.readHolders(source, end) : NO_HOLDERS,
+      });
+    }
+    const fresh = new Set(readListCover(source, at, end).filter((slot) => this.covered[slot] === 0));
+    for (const slot of fresh) this.covered[slot] = 1;
+    this.found.push(...entries.filter(({ slot, key }) => fresh.has(slot) && scope.shows(key)));
+    if (page.next >= this.context.routing.slots) return;
+    const last = entries[entries.length - 1];
+    const key = last?.slot === page.next ? last.key : Buffer.alloc(0);
+    const stopped = scope.clean({ slot: page.next, key });
+    if (stopped.slot >= this.context.routing.slots) return;
+    const isPlanned = page.count >= this.termLimit && this.termLimit < this.missing;
+    if (this.bound === undefined || compare(stopped, this.bound) < 0) this.bound = { ...stopped, isPlanned };
+  }
+
+  /** The holders of the entry that was read last. */
+  private readHolders(source: ResponseBytes, end: number): ListedHolder[] {
+    const { page, response } = this;
+    let at = response.entriesAt;
+    return page.sessions.map((session) => {
+      at = readClaimEntry(source, at, end, response);
+      const { fencingToken, ownerBytes, ownerAt, ownerLength } = response;
+      return { fencingToken, owner: decodeText(ownerBytes, ownerAt, ownerLength), session };
+    });
+  }
+
+  private merge(): Merged | Rejection | 'unfinished' {
+    const { bound } = this;
+    const found = bound === undefined ? this.found : this.found.filter((lock) => compare(lock, bound) <= 0);
+    const sure = [...this.listed, ...found.sort(compare)];
+    const shown = sure.slice(0, countThatFits(sure, this.query.limit));
+    const next = shown.length < sure.length ? shown[shown.length - 1] : bound;
+    if (this.hasGap(next)) return GAP;
+    const isFull = shown.length < sure.length || shown.length === this.query.limit;
+    if (!bound?.isPlanned || isFull || this.steps >= LIST_STEPS_MAX) return { shown, next };
+    this.continueAt(bound, sure);
+    return 'unfinished';
+  }
+
+  private async render({ shown, next }: Merged): Promise<Page | Rejection> {
+    const states = this.query.withSessions
+      ? await this.withSessionOwners(shown)
+      : shown.map(({ members }) => members);
+    if ('code' in states) return states;
+    const list = states.map((members) => `{${members}}`).join(',');
+    const cursor = next === undefined ? '' : `,"nextCursor":"${writeCursor(next)}"`;
+    return { members: `"${this.query.listed}":[${list}]${cursor}` };
+  }
+
+  /** Returns the states that match the owner, each as JSON without braces. */
+  private async withSessionOwners(found: readonly Found[]): Promise<string[] | Rejection> {
+    const { context, identity, query } = this;
+    const owners = new SessionOwners(context.coordinators.sessions, identity.caller.prefix, this.receivedAt);
+    const failure = await owners.load(found.flatMap(({ holders }) => holders));
+    if (failure !== undefined) return { code: failure, detail: '' };
+    const wanted = query.owner.toString();
+    const matches = (holder: ListedHolder): boolean =>
+      ['', holder.owner, owners.ownerOf(holder)].includes(wanted);
+    return found
+      .filter(({ holders }) => holders.some(matches))
+      .map(({ members, holders }) => members + owners.render(holders));
+  }
+
+  private continueAt(bound: Position, listed: Found[]): void {
+    const slotsPerLock = Math.max(1, bound.slot - this.query.from.slot) / listed.length;
+    this.listed = listed;
+    this.from = bound;
+    this.steps++;
+    // At worst, each slot has another owner.
+    this.terms = LIMITS.listTermsMin + Math.ceil(this.missing * slotsPerLock);
+  }
+
+  /** Whether some slot before `next` is covered by no page. */
+  private hasGap(next: Position | undefined): boolean {
+    const { covered, context } = this;
+    const upTo = next === undefined ? covered.length : next.slot + (next.key.length > 0 ? 1 : 0);
+    let slot = covered.indexOf(0, this.from.slot);
+    while (slot >= 0 && slot < upTo && !context.routing.hasSlot(slot)) slot = covered.indexOf(0, slot + 1);
+    return slot >= 0 && slot < upTo;
+  }
+
+  private get hasTimeToRetry(): boolean {
+    return this.context.clock.now() + this.delayMs < this.receivedAt + this.context.requestTimeoutMs;
+  }
+
+  /** Ends early if the caller leaves or the process stops. */
+  private async backOff(): Promise<void> {
+    const { clock, connections } = this.context;
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const wake = (): void => resolve();
+    const timer = clock.after(this.delayMs, wake);
+    const signals = [this.signal, connections.closed];
+    for (const signal of signals) signal.addEventListener('abort', wake);
+    await promise;
+    for (const signal of signals) signal.removeEventListener('abort', wake);
+    timer.cancel();
+    this.delayMs = nextBackoffMs(this.delayMs, LIMITS.resumeMsMax);
+  }
+}
+
+/** Each worker bounds only its own page. The first lock always fits, so that the cursor advances. */
+function countThatFits(locks: readonly Found[], limit: number): number {
+  let bytes = 0;
+  for (const [i, { members }] of locks.entries()) {
+    bytes += Buffer.byteLength(members);
+    if (i === limit || (i > 0 && bytes > LIMITS.requestLargeStatesBytesMax)) return i;
+  }
+  return locks.length;
+}
+
+function compare(a: Position, b: Position): number {
+  return a.slot - b.slot || Buffer.compare(a.key, b.key);
+}
