@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import os
-from collections.abc import Iterator
 
 from . import _limits as limits
 from ._acquires import Acquires
@@ -23,15 +21,9 @@ from ._loop import now
 from ._options import Adoption, Params
 from ._runtime import Runtime
 from ._session import BoundClaim, SessionClaim
+from ._tokens import Tokens
 from ._values import Message
 from ._watch import Watches
-
-
-def _new_tokens() -> Iterator[str]:
-    """128 random bits each. They are read in blocks, because each system call gives up the GIL."""
-    while True:
-        block = os.urandom(1024).hex()
-        yield from (block[at : at + 32] for at in range(0, len(block), 32))
 
 
 class Core:
@@ -39,7 +31,7 @@ class Core:
         self.runtime = runtime
         self.connection = Connection(runtime, settings, self)
         self._settings = settings
-        self._tokens = _new_tokens()
+        self._tokens = Tokens()
         self._closing: asyncio.Task[None] | None = None
         self._lingering: asyncio.Task[None] | None = None
         self._keeper: Keeper[Claim] = Keeper(self.connection)
