@@ -3,10 +3,11 @@ import { offAbort, onAbort } from './aborts.ts';
 import { type AcquireOptions, FIRING } from './acquire-options.ts';
 import { badRequest, HoldfastError } from './errors.ts';
 import { NAME_CHARACTERS_MAX, TTL_MS_MAX, TTL_MS_MIN } from './limits.ts';
+import { releaseQuietly, withValue } from './locks/disposal.ts';
 import type { HeldLock } from './locks/held-lock.ts';
 import type { Lock } from './locks/lock.ts';
 import type { Locks } from './locks/locks.ts';
-import { checkWork, isGenerator, lossOr, withValue, type Work } from './locks/using.ts';
+import { checkWork, isGenerator, lossOr, type Work } from './locks/using.ts';
 import { checkOptions, integerOf, textOf, wrong } from './options.ts';
 import { ENCODER } from './protocol/utf8.ts';
 
@@ -46,7 +47,7 @@ export async function once<T>(
     await recordSuccess(lock).catch((error: unknown) => Promise.reject(withValue(error, value)));
     return { ran: true, value };
   } finally {
-    await lock[Symbol.asyncDispose]();
+    await releaseQuietly(lock);
   }
 }
 

@@ -33,6 +33,21 @@ def test_a_block_reports_a_loss(client: Holdfast, service: Service, error: BaseE
         if error:
             raise error
     assert error in (caught.value, caught.value.__cause__)
+    assert getattr(caught.value, "work_returned", False) == (error is None)
+
+
+@pytest.mark.parametrize("is_cancelled", [False, True])
+def test_an_async_block_says_whether_it_has_returned(service: Service, is_cancelled: bool) -> None:
+    async def work() -> None:
+        async with AsyncHoldfast(service.url) as client, client.lock("a") as lock:
+            service.next("acquire").force()
+            until(lock.lost.is_set)
+            if is_cancelled:
+                await asyncio.sleep(PATIENCE)
+
+    with pytest.raises(LockLostError) as caught:
+        asyncio.run(work())
+    assert caught.value.work_returned != is_cancelled
 
 
 def test_a_block_leaves_a_detached_lock_held(client: Holdfast, service: Service) -> None:

@@ -22,7 +22,11 @@ import type { Host } from '../transport/host.ts';
 /** The key under which a client has its `Host`, for the redlock adapter. */
 export const HOST = Symbol.for('holdfast.host');
 
-export interface GroupRequest<L extends AsyncDisposable> {
+interface Member {
+  release(): Promise<void>;
+}
+
+export interface GroupRequest<L extends Member> {
   readonly host: Pick<Host, 'now' | 'after' | 'afterConflict' | 'random'>;
   /** They must be distinct. The result has their order. */
   readonly names: readonly string[];
@@ -36,7 +40,7 @@ export interface GroupRequest<L extends AsyncDisposable> {
 }
 
 /** What a group needs of a `HeldLock` to limit the time of its release. */
-interface Held extends AsyncDisposable {
+interface Held extends Member {
   readonly claim: { release(keepMs: number, timeoutMs: number): Promise<void> };
 }
 
@@ -46,7 +50,7 @@ interface Rejection {
 }
 
 /** Waits only while it holds exactly the locks that sort before the lead, so it can neither deadlock nor starve. */
-export async function acquireInOrder<L extends AsyncDisposable>(request: GroupRequest<L>): Promise<L[]> {
+export async function acquireInOrder<L extends Member>(request: GroupRequest<L>): Promise<L[]> {
   const { host, names, options, acquire } = request;
   const waitUntil = host.now() + request.waitMs;
   const inGroup = { ...options, [GROUP_WAIT_UNTIL]: waitUntil };
@@ -74,7 +78,7 @@ export async function acquireInOrder<L extends AsyncDisposable>(request: GroupRe
 }
 
 /** Holds nothing while it waits or when it gives up, so one of several overlapping callers succeeds. */
-export async function acquireEmptyHanded<L extends AsyncDisposable>(request: GroupRequest<L>): Promise<L[]> {
+export async function acquireEmptyHanded<L extends Member>(request: GroupRequest<L>): Promise<L[]> {
   const { host, names, waitMs, timeoutMs, options, acquire } = request;
   if (names.length === 0) return [];
   const startedAt = host.now();
@@ -107,7 +111,7 @@ export async function acquireEmptyHanded<L extends AsyncDisposable>(request: Gro
  * Retrying each throttled request on its own would use up the rate limit for the program's other calls. So the
  * group goes on with one lock, which is retried like any call, and then with twice as many while none is throttled.
  */
-async function tryAll<L extends AsyncDisposable>(
+async function tryAll<L extends Member>(
   { acquire, options }: GroupRequest<L>,
   names: readonly string[],
   held: Map<string, L>,
@@ -132,22 +136,22 @@ async function tryAll<L extends AsyncDisposable>(
   return undefined;
 }
 
-function resultOf<L extends AsyncDisposable>({ names, check }: GroupRequest<L>, held: Map<string, L>): L[] {
+function resultOf<L extends Member>({ names, check }: GroupRequest<L>, held: Map<string, L>): L[] {
   for (const lock of held.values()) check(lock);
   return names.map((name) => held.get(name)!);
 }
 
-async function release(names: readonly string[], held: Map<string, AsyncDisposable>): Promise<void> {
-  const releases = names.flatMap((name) => held.get(name)?.[Symbol.asyncDispose]() ?? []);
+async function release(names: readonly string[], held: Map<string, Member>): Promise<void> {
+  const releases = names.flatMap((name) => held.get(name)?.release() ?? []);
   for (const name of names) held.delete(name);
-  await Promise.all(releases);
+  await Promise.allSettled(releases);
 }
 
 /**
  * Releases all locks. If the service may be gone, the releases soon go on in the background, so that neither the
  * caller nor the exit of its process waits for another timeout.
  */
-async function releaseAfter(error: unknown, held: Map<string, AsyncDisposable>): Promise<void> {
+async function releaseAfter(error: unknown, held: Map<string, Member>): Promise<void> {
   if (isConflict(error)) return release([...held.keys()], held);
   const locks = [...held.values()] as Held[];
   held.clear();
@@ -163,7 +167,7 @@ function codeOf(error: unknown): string {
 }
 
 /** The time is random, so that two callers don't collide again. */
-function pause({ host, options: { signal } }: GroupRequest<AsyncDisposable>, belowMs: number): Promise<void> {
+function pause({ host, options: { signal } }: GroupRequest<Member>, belowMs: number): Promise<void> {
   return new Promise((resolve) => {
     if (signal?.aborted) return resolve();
     const end = (): void => {

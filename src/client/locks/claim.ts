@@ -35,6 +35,8 @@ export abstract class Claim implements Kept {
   /** How many calls of `using` are working under the lock. */
   users = 0;
   mayBeDowngraded = false;
+  /** Whether the holder has ended it, or has been thrown its loss. A release by `close` does not count. */
+  isEndKnown = false;
   events: EventTarget | undefined;
   /** Tells a group or a leadership that the deadline or the state has changed. */
   changed: ((claim: Claim) => void) | undefined;

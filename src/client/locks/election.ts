@@ -2,6 +2,7 @@
 import { offAbort, onAbort } from '../aborts.ts';
 import { alsoIterable } from '../pages.ts';
 import type { Claim } from './claim.ts';
+import { releaseQuietly } from './disposal.ts';
 import type { HeldLock } from './held-lock.ts';
 import type { Lock } from './lock.ts';
 import { lossSignal, refresh } from './loss-signal.ts';
@@ -34,7 +35,7 @@ export function elect(
       try {
         yield leadership;
       } finally {
-        await leadership[Symbol.asyncDispose]();
+        await releaseQuietly(leadership);
       }
     }
   });

@@ -2,10 +2,11 @@
 import { Queue } from '../collections/heap.ts';
 import type { HeldLock } from './held-lock.ts';
 import type { Claim } from './claim.ts';
+import { dispose, report } from './disposal.ts';
 import type { Lock, ReleaseOptions } from './lock.ts';
 import { lossSignal, refresh } from './loss-signal.ts';
 
-/** An array of locks that can be used as one. `await using` releases all of them. */
+/** An array of locks that can be used as one. `await using` releases all of them, and throws if one was lost. */
 export interface LockGroup extends ReadonlyArray<Lock>, AsyncDisposable {
   /** Aborts as soon as one of the locks is lost. */
   readonly signal: AbortSignal;
@@ -24,9 +25,12 @@ export function groupOf(locks: readonly Lock[]): LockGroup {
   const release = (options?: ReleaseOptions) => allSettled(locks.map((lock) => lock.release(options)));
   const group: Omit<LockGroup, 'signal'> = Object.assign([...locks], {
     remainingMs: () => checks().weakest()?.leftMs() ?? Infinity,
-    assertHeld: () => checks().weakest()?.throwIfOver(),
+    assertHeld() {
+      const weakest = checks().weakest();
+      if (weakest?.leftMs() === 0) throw report(weakest);
+    },
     release,
-    [Symbol.asyncDispose]: () => release().catch(() => undefined),
+    [Symbol.asyncDispose]: () => dispose((locks as HeldLock[]).map(({ claim }) => claim)),
   });
   const get = (): AbortSignal => checks().signal();
   return Object.defineProperty(group, 'signal', { get, enumerable: true, configurable: true }) as LockGroup;

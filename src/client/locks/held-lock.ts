@@ -3,6 +3,7 @@ import { HoldfastError, quote, sessionBound } from '../errors.ts';
 import { checkOptions, keepMsOf, metadataJson, ttlOf, warnOnce } from '../options.ts';
 import * as Op from '../protocol/ops.ts';
 import type { Claim } from './claim.ts';
+import { dispose, report } from './disposal.ts';
 import type { Lock, LockEvent, LockHandle, ReleaseOptions, RenewOptions } from './lock.ts';
 import { BoundClaim } from './session-claim.ts';
 
@@ -36,7 +37,7 @@ export class HeldLock implements Lock {
   }
 
   assertHeld(): void {
-    if (this.remainingMs() === 0) this.#claim.throwIfOver();
+    if (this.remainingMs() === 0) throw report(this.#claim);
   }
 
   async renew(options: RenewOptions = {}): Promise<void> {
@@ -59,6 +60,7 @@ export class HeldLock implements Lock {
     } catch (error) {
       return Promise.reject(error);
     }
+    this.#claim.isEndKnown = true;
     return this.#claim.release(options?.keepMs);
   }
 
@@ -72,8 +74,8 @@ export class HeldLock implements Lock {
     return { name, lockToken, fencingToken, ttlMs, ...(pendingTtlMs < Infinity && { pendingTtlMs }) };
   }
 
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.release().catch(() => undefined);
+  [Symbol.asyncDispose](): Promise<void> {
+    return dispose([this.#claim]);
   }
 
   on(event: LockEvent, listener: () => void): this {

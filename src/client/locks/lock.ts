@@ -42,7 +42,7 @@ export type LockEvent = 'danger' | 'contended';
  * A lock that is held. It renews itself every third of its TTL until it is
  * released, detached, lost, or held for `maxHoldMs`.
  *
- * `await using lock = …` releases it at the end of the block.
+ * `await using lock = …` releases it at the end of the block, and throws there if it was lost.
  */
 export interface Lock extends AsyncDisposable {
   readonly name: string;
@@ -95,7 +95,11 @@ export interface Lock extends AsyncDisposable {
    * once somebody has adopted it. For a group, detach each lock.
    */
   detach(): LockHandle;
-  /** Like `release`, but never rejects. If the lock can't be released, it ends with its TTL. */
+  /**
+   * Like `release`, but rejects only with a loss, and not after `assertHeld` has thrown it, or after `release` or
+   * `detach`. If the block has thrown too, both errors arrive in a `SuppressedError`. A lock that can't be released
+   * ends with its TTL.
+   */
   [Symbol.asyncDispose](): Promise<void>;
   on(event: LockEvent, listener: () => void): this;
   off(event: LockEvent, listener: () => void): this;

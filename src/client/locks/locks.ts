@@ -2,6 +2,7 @@
 import { type AcquireDefaults, Acquiring } from './acquiring.ts';
 import { acquireEmptyHanded, acquireInOrder, HOST } from '../contention/all-or-none.ts';
 import { badRequest, LockHeldError } from '../errors.ts';
+import { releaseQuietly } from './disposal.ts';
 import { elect, type Leadership } from './election.ts';
 import { groupOf, type LockGroup } from './group.ts';
 import type { HeldLock } from './held-lock.ts';
@@ -55,7 +56,7 @@ export class Locks {
       return lock;
     }).catch(async (error: unknown) => {
       // If the tracer throws after the grant, nobody else could release the lock.
-      await lock?.[Symbol.asyncDispose]();
+      if (lock) await releaseQuietly(lock);
       throw error;
     });
   }

@@ -1,4 +1,5 @@
 /** A session: any number of locks that live and end together. One keep-alive renews all of them. */
+import { dispose } from './disposal.ts';
 import { type LockDefaults, Locks } from './locks.ts';
 import type { SessionClaim } from './session-claim.ts';
 
@@ -14,7 +15,7 @@ export interface SessionOptions {
 
 /**
  * Renews itself, and all locks that were acquired through it, until it is ended or lost.
- * `await using session = …` ends it at the end of the block.
+ * `await using session = …` ends it at the end of the block, and throws there if it was lost.
  */
 export class Session extends Locks implements AsyncDisposable {
   readonly #claim: SessionClaim;
@@ -47,11 +48,12 @@ export class Session extends Locks implements AsyncDisposable {
    * session was lost before.
    */
   end(): Promise<void> {
+    this.#claim.isEndKnown = true;
     return this.#claim.release();
   }
 
-  /** Like `end`, but never rejects. */
+  /** Like `end`, but rejects only with a loss, and not after one of its locks has thrown it, or after `end`. */
   [Symbol.asyncDispose](): Promise<void> {
-    return this.end().catch(() => undefined);
+    return dispose([this.#claim]);
   }
 }

@@ -7,6 +7,7 @@ import { badRequest, HoldfastError, LockLostError, quote, sessionBound } from '.
 import { checkAcquireOptions, keepMsOf, paramsOf, wrong } from '../options.ts';
 import { isNode } from '../runtime.ts';
 import { PLAIN_PARAMS } from '../transport/call.ts';
+import { releaseQuietly, withValue } from './disposal.ts';
 import type { HeldLock } from './held-lock.ts';
 import type { Keeper } from './keeper.ts';
 import type { Lock } from './lock.ts';
@@ -161,16 +162,7 @@ export function lossOr(failure: unknown, lock: HeldLock): unknown {
   return loss ? new LockLostError(lock.name, loss.reason, { cause: failure }) : failure;
 }
 
-/** Adds what the work has returned to a loss. Other errors stay as they are. @internal */
-export function withValue(error: unknown, value: unknown): unknown {
-  if (!(error instanceof LockLostError)) return error;
-  return new LockLostError(error.lock, error.reason, {
-    ...('cause' in error && { cause: error.cause }),
-    value,
-  });
-}
-
 /** A failed release only delays the next holder. A failed keep lets the work run again, so it is reported. */
 function end({ lock, keepMs }: Use): Promise<void> {
-  return keepMs === 0 ? lock[Symbol.asyncDispose]() : lock.release({ keepMs });
+  return keepMs === 0 ? releaseQuietly(lock) : lock.release({ keepMs });
 }

@@ -119,7 +119,8 @@ describe('the shell examples', () => {
       : { HOLDFAST_LOCK_TOKEN: example.includes('<') ? '' : lockToken };
     expect(await start(workspace, name, script, variables).exited).toMatchObject({ code: 0 });
 
-    await lock[Symbol.asyncDispose]();
+    // The example may have released it.
+    await lock.release().catch(() => undefined);
     await using _ = await live.client().acquire(name);
     const next = example.includes('release') ? '' : '\n./deploy.sh';
     const { code } = await start(workspace, name, script + next, variables).exited;

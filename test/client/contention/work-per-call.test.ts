@@ -18,7 +18,7 @@ test.each(['end', 'close'])('a session and its locks take one request to %s', as
   const group = await settled(world, session.acquireAll(NAMES));
   requests.length = 0;
   await settled(world, way === 'end' ? session.end() : holdfast.close());
-  await group[Symbol.asyncDispose]();
+  await expect(group.release()).rejects.toMatchObject({ code: 'lock_lost' });
   await stage.pass(1_000);
   expect(requests.map(({ op }) => op)).toEqual([Op.sessionEnd]);
 });

@@ -12,6 +12,7 @@ import {
   type Session,
 } from '../../../src/client/index.ts';
 import { FINISH_MS, GRACE_MS, LINGER_AGAIN_MS, REST_MS, TICK_MS } from '../../../src/client/limits.ts';
+import { releaseQuietly } from '../../../src/client/locks/disposal.ts';
 import { WebSocketLink } from '../../../src/client/transport/link.ts';
 import * as Op from '../../../src/client/protocol/ops.ts';
 import type { Machine } from '../model-machine.ts';
@@ -183,7 +184,7 @@ export class Program {
       scene.count('late renewal');
       await this.pause(world.between(0, 300_000), this.stopper.signal, lock.signal);
     } finally {
-      await lock[Symbol.asyncDispose]();
+      await releaseQuietly(lock);
     }
   }
 
@@ -200,7 +201,10 @@ export class Program {
     this.scene.count('session');
     const holds = [1, 2].map(() => this.hold(session).catch((error: unknown) => this.expected(error)));
     await this.pause(world.between(0, world.pick([50, 120_000])), this.stopper.signal);
-    await this.within(this.timeoutMs, session[Symbol.asyncDispose]());
+    await this.within(
+      this.timeoutMs,
+      session.end().catch(() => undefined),
+    );
     await Promise.all(holds);
   }
 

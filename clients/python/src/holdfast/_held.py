@@ -22,6 +22,7 @@ from ._scopes import is_entered_by_with
 from ._session import BoundClaim, SessionClaim
 from ._stop import Stop, is_stopped
 from ._values import Handle, Message
+from ._work import mark_returned
 
 
 class LossFlag:
@@ -161,6 +162,8 @@ class Held:
         # KeyboardInterrupt, SystemExit and cancellations go on.
         if loss is None or isinstance(error, LockLostError) or not isinstance(error, Exception | None):
             return
+        if not self._entry.has_failed:
+            mark_returned(loss)
         raise loss from error or loss.__cause__
 
 

@@ -20,11 +20,17 @@ class Returned[R]:
         if not isinstance(error, LockLostError):
             return
         if hasattr(self, "value"):
-            error.work_returned, error.value = True, self.value
-            error.args = (f"{error}. Its work has returned, so its effects may stand",)
+            mark_returned(error)
+            error.value = self.value
         elif error.work_returned:
             # It was a nested call's work that returned, not this one.
             raise lost_error(error.name, error.reason) from error
+
+
+def mark_returned(loss: LockLostError) -> None:
+    if not loss.work_returned:
+        loss.work_returned = True
+        loss.args = (f"{loss}. Its work has returned, so its effects may stand",)
 
 
 def is_generator(value: object) -> bool:

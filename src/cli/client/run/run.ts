@@ -11,6 +11,7 @@ import { closeSync } from 'node:fs';
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
 import { aborted } from 'node:util';
 import { type Holdfast, type Lock, LockLostError } from '../../../client/index.ts';
+import { releaseQuietly } from '../../../client/locks/disposal.ts';
 import { recordSuccess } from '../../../client/once.ts';
 import { Command } from './command.ts';
 import type { Selection } from './descendants.ts';
@@ -76,7 +77,7 @@ export async function run(name: string, words: readonly string[], flags: RunFlag
       throw explained(error, flags.conflictExitCode);
     }
     // Closing would take a firing's lock for work that is still running.
-    void lock?.[Symbol.asyncDispose]();
+    if (lock) void releaseQuietly(lock);
     await leaveQueue(client);
     ending = await signals.withdrawal;
   }
@@ -127,7 +128,7 @@ class Holding {
     const unkillable = survivors.length > 0 && `these processes could not be killed: ${survivors.join(' ')}`;
     if (isLost || ending === undefined) {
       this.say(`${this.loss()}; ${unkillable || `the command was ${ending ? 'ended' : 'not started'}`}`);
-      await Promise.race([this.lock[Symbol.asyncDispose](), pause(RELEASE_AFTER_LOSS_MS)]);
+      await Promise.race([releaseQuietly(this.lock), pause(RELEASE_AFTER_LOSS_MS)]);
       return { exitCode: lostExitCode };
     }
     if (unkillable) this.say(unkillable);

@@ -87,7 +87,7 @@ final class Campaign<T extends Held, E extends Exception> {
 
   private static void end(Held leadership) {
     try {
-      leadership.close();
+      leadership.releaseOrWarn();
     } catch (LockLostException e) {
       leadership.warn("A leadership is over: " + e.getMessage());
     }

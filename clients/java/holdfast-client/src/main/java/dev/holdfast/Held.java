@@ -118,10 +118,19 @@ public abstract class Held implements AutoCloseable {
   /**
    * Like {@link #release}, but only logs a release that failed, because the work was protected.
    *
-   * @throws LockLostException if it was lost before
+   * @throws LockLostException if it was lost before. It says that the work has returned, because a
+   *     {@code try} block that has thrown suppresses it
    */
   @Override
   public void close() {
+    try {
+      releaseOrWarn();
+    } catch (LockLostException e) {
+      throw e.afterReturn();
+    }
+  }
+
+  void releaseOrWarn() {
     try {
       release();
     } catch (LockLostException e) {

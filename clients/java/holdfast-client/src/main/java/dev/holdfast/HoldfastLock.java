@@ -79,7 +79,7 @@ public final class HoldfastLock implements Lock {
     Hold hold = requireHold();
     if (--hold.count == 0) {
       HOLDS.get().remove(key);
-      hold.lock.close();
+      hold.lock.releaseOrWarn();
     } else if (hold.lock.loss() != null) {
       throw hold.lock.loss();
     }

@@ -31,7 +31,7 @@ public final class LockLostException extends HoldfastException {
     this.workReturned = workReturned;
   }
 
-  /** Returns this loss as one that was found after the job had returned. */
+  /** Returns this loss as one that was found after the work had returned. */
   LockLostException afterReturn() {
     String message = getMessage() + ". Its work has returned, so its effects may stand";
     return new LockLostException(message, reason, getCause(), true);
@@ -39,10 +39,13 @@ public final class LockLostException extends HoldfastException {
 
   /** Returns this loss as the failure of a job that has passed it on from a nested call. */
   LockLostException passedOn() {
-    return new LockLostException("A nested job has lost its lock", reason, this, false);
+    return new LockLostException("A nested job or block has lost its lock", reason, this, false);
   }
 
-  /** Returns whether the job of {@link LockRequest#once} has returned. Its effects may stand. */
+  /**
+   * Returns whether the job of {@link LockRequest#once}, or the {@code try} block of a lock, has
+   * returned. Its effects may stand.
+   */
   public boolean workReturned() {
     return workReturned;
   }

@@ -115,7 +115,7 @@ class CrowdsTest extends Scripted {
     var lock = granted(HOUR_MS, session.lock("a")::acquire);
     run(session::release);
     server.next("session.end").respond(204);
-    assertThrows(LockLostException.class, lock::close);
+    assertTrue(assertThrows(LockLostException.class, lock::close).workReturned());
     assertNothingElseIsSent();
   }
 

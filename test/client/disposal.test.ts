@@ -1,0 +1,101 @@
+/** What the end of an `await using` block reports. */
+import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { type Holdfast, LockLostError } from '../../src/client/index.ts';
+import { FakeService } from '../../src/client/testing/fake-service.ts';
+
+let service: FakeService;
+let holdfast: Holdfast;
+beforeEach(() => {
+  service = new FakeService();
+  holdfast = service.client({ timeoutMs: 100 });
+});
+afterEach(() => service.close());
+
+const errorOf = (block: () => Promise<unknown>): Promise<unknown> => block().catch((error: unknown) => error);
+
+async function sessionWithLock() {
+  const session = await holdfast.session();
+  const lock = await session.acquire('a');
+  return Object.assign(session, { assertHeld: () => lock.assertHeld(), release: () => session.end() });
+}
+
+describe.each([
+  ['a lock', () => holdfast.acquire('a')],
+  ['a group', () => holdfast.acquireAll(['b', 'a'])],
+  ['a session', sessionWithLock],
+  ['a group in a session', async () => (await holdfast.session()).acquireAll(['b', 'a'])],
+])('the block of %s', (_, hold) => {
+  test('throws a loss, and says that the block has returned', async () => {
+    const error = await errorOf(async () => {
+      await using _ = await hold();
+      await service.expire('a');
+    });
+    expect(error).toBeInstanceOf(LockLostError);
+    expect(error).toMatchObject({ workReturned: true });
+    expect(await holdfast.get('b')).toMatchObject({ held: false });
+  });
+
+  test('throws if a close has released it', async () => {
+    const error = await errorOf(async () => {
+      await using _ = await hold();
+      await holdfast.close({ graceMs: 0 });
+    });
+    expect(error).toBeInstanceOf(LockLostError);
+  });
+
+  test('passes on the loss that assertHeld has thrown', async () => {
+    const error = await errorOf(async () => {
+      await using held = await hold();
+      await service.expire('a');
+      held.assertHeld();
+    });
+    expect(error).toBeInstanceOf(LockLostError);
+    expect(error).toMatchObject({ workReturned: false });
+  });
+
+  test('reports a loss beside its own error', async () => {
+    const failure = new Error('disk full');
+    const error = await errorOf(async () => {
+      await using _ = await hold();
+      await service.expire('a');
+      throw failure;
+    });
+    expect(error).toMatchObject({
+      name: 'SuppressedError',
+      error: { code: 'lock_lost' },
+      suppressed: failure,
+    });
+  });
+
+  test("is quiet after its holder's own release", async () => {
+    await using held = await hold();
+    await service.expire('a');
+    await expect(held.release()).rejects.toThrow(LockLostError);
+  });
+
+  test('is quiet if only the release fails', async () => {
+    const held = await hold();
+    service.startOutage();
+    await held[Symbol.asyncDispose]();
+    await expect(held.release()).rejects.toMatchObject({ code: 'unavailable' });
+  });
+});
+
+test('the blocks of a session and its lock throw their loss once', async () => {
+  const error = await errorOf(async () => {
+    await using session = await holdfast.session();
+    await using _ = await session.acquire('a');
+    await service.expire('a');
+  });
+  expect(error).toBeInstanceOf(LockLostError);
+});
+
+test('a group throws a loss although another of its locks was released', async () => {
+  const error = await errorOf(async () => {
+    await using group = await holdfast.acquireAll(['a', 'b']);
+    await group[0].release();
+    expect(() => group.assertHeld()).toThrow(/released/);
+    await service.expire('b');
+  });
+  expect(error).toMatchObject({ code: 'lock_lost', lock: 'b' });
+});
