@@ -112,6 +112,13 @@ export interface ProcessName {
   readonly address: string;
   readonly version: string;
   readonly commit?: string | undefined;
+  readonly region?: string | undefined;
+}
+
+/** An owner whose terms ended without a clean stop. */
+export interface LostProcess extends Omit<ProcessName, 'commit'> {
+  /** When the responding process noticed that, in ISO 8601. */
+  readonly at: string;
 }
 
 export interface Process extends ProcessName {
@@ -136,6 +143,8 @@ export interface Cluster {
   readonly process: ProcessName & { readonly role: 'gateway' | 'owner'; readonly lanes: number };
   /** The owners. */
   readonly processes: readonly Process[];
+  /** Oldest first. */
+  readonly lost: readonly LostProcess[];
   readonly gateways: readonly ProcessName[];
   /** Why the list of gateways may be incomplete. */
   readonly gatewaysDetail?: string;

@@ -113,6 +113,7 @@ const CLUSTER: Cluster = {
   pending: { takeovers: 0, handovers: 0, copies: {}, states: {} },
   upgrade: { final: true },
   processes: [SELF],
+  lost: [],
   gateways: [],
   unowned: [],
   slots: 10,

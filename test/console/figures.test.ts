@@ -67,6 +67,7 @@ test('problems are described in sentences, most serious first', () => {
     pending: { takeovers: 0, handovers: 0, copies: {}, states: {} },
     upgrade: { final: true },
     processes: [process],
+    lost: [],
     gateways: [],
     unowned: [],
     slots: 10,

@@ -9,6 +9,7 @@ import type { ShardSettings } from '../../platform/config/shards.ts';
 import type { PeerReport } from '../../cluster/peers/peers.ts';
 import type { WorkerShardState, ProcessIdentity } from '../../worker/channel/messages.ts';
 import type { Outages } from '../../cluster/routing/outages.ts';
+import type { LostOwners } from './lost-owners.ts';
 import type { HealthMonitor } from './monitor.ts';
 import type { ShardsPlan } from '../../storage/slots/shards-plan.ts';
 import { PendingWork } from './pending-work.ts';
@@ -16,7 +17,9 @@ import type { ResourceUse } from '../../platform/metrics/activity-fields.ts';
 import type { Cluster, Owner, Process, Shard } from '../../protocol/responses.ts';
 import { readinessBody, startingDetail } from './readiness.ts';
 
-type Access = Pick<HealthMonitor, 'cutOff' | 'isConnecting' | 'update'>;
+type Access = Pick<HealthMonitor, 'cutOff' | 'isConnecting' | 'update'> & {
+  readonly lost: Pick<LostOwners, 'list'>;
+};
 
 const NO_OWNER = 'this gateway is waiting for an owner to start';
 
@@ -160,10 +163,12 @@ export class ClusterView {
         owners,
       };
     });
-    const { id, address, version, commit, isGateway } = this.identity;
+    const { id, address, version, commit, region, isGateway } = this.identity;
+    const role = isGateway ? 'gateway' : 'owner';
     return JSON.stringify({
-      process: { id, address, version, commit, role: isGateway ? 'gateway' : 'owner', lanes: this.workers },
+      process: { id, address, version, commit, region, role, lanes: this.workers },
       processes: this.processes(),
+      lost: this.access.lost.list(),
       ...gateways,
       slots: this.routing.slots,
       shards,
@@ -192,10 +197,10 @@ export class ClusterView {
 
   /** All processes with a living term. This process comes first, even without a term, unless it is a gateway. */
   private processes(): Process[] {
-    const { id, address, version, commit, isGateway } = this.identity;
+    const { id, address, version, commit, region, isGateway } = this.identity;
     const links = this.links();
     const processes = new Map<string, Process>();
-    if (!isGateway) processes.set(id, { id, address, version, commit, self: true });
+    if (!isGateway) processes.set(id, { id, address, version, commit, region, self: true });
     for (const { info } of this.routing.map.living()) {
       if (processes.has(info.process)) continue;
       const link = links.find(({ process }) => process === info.process);
@@ -204,6 +209,7 @@ export class ClusterView {
         address: info.address,
         version: info.version,
         commit: info.commit,
+        region: info.region,
         self: false,
         link: link?.state ?? 'none',
         linkDetail: link === undefined || link.detail === '' ? undefined : link.detail,

@@ -10,6 +10,7 @@ import type { Log } from '../../platform/log.ts';
 import { isServedIn } from '../../storage/slots/places.ts';
 import type { ProcessIdentity, WorkerShardDelay, WorkerShardState } from '../../worker/channel/messages.ts';
 import { DRAINING, type Restriction } from '../admission/restrictions.ts';
+import { LostOwners } from './lost-owners.ts';
 import { type Members, membersOf } from './members.ts';
 import type { SlotOwner } from '../../worker/channel/ports.ts';
 import type { Report } from '../../cluster/peers/health-report.ts';
@@ -54,6 +55,7 @@ export class HealthMonitor {
   /** True while the first attempt to connect to some owner has no result. */
   isConnecting = false;
   decision = ALL_WELL;
+  readonly lost: LostOwners;
   private readonly context: MonitorContext;
   private readonly membership: Membership;
   /** By shard and worker. */
@@ -73,6 +75,7 @@ export class HealthMonitor {
       .map(({ place }) => place?.name);
     this.context = context;
     this.membership = new Membership(identity, places);
+    this.lost = new LostOwners(identity.address, context.clock);
   }
 
   get members(): Members {
@@ -80,7 +83,13 @@ export class HealthMonitor {
     return (this.knownMembers ??= membersOf(routing.map, identity, shards, this.unreadable));
   }
 
-  ownersChanged(): void {
+  termsChanged(): void {
+    const { routing, shards } = this.context;
+    this.ownersChanged();
+    this.lost.update([...routing.map.living()], (shard) => !this.unreadable.has(shards[shard].name));
+  }
+
+  private ownersChanged(): void {
     this.knownMembers = undefined;
   }
 

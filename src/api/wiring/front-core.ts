@@ -324,7 +324,7 @@ export class FrontCore {
         return routing.returnsDone(worker, message);
       case 'terms':
         routing.terms(message);
-        this.health.ownersChanged();
+        this.health.termsChanged();
         return this.peers.update([...this.health.members.processes.values()]);
       case 'owners':
         routing.owners(message);

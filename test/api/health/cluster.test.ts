@@ -14,7 +14,7 @@ test('a process waits only briefly for a shard whose state is unknown', () => {
   const unowned = { groups: [], shardReturned: () => {} };
   const routing = { lacksOwner: () => true, shardDown: () => {}, unowned, upgrade: {} } as unknown as Routing;
   const identity = { id: 'p', address: 'a:1', version: '1', startedAt: 0 };
-  const access = { cutOff: undefined, isConnecting: false, update() {} };
+  const access = { cutOff: undefined, isConnecting: false, update() {}, lost: { list: () => [] } };
   const view = new ClusterView(
     identity,
     shards,

@@ -37,7 +37,7 @@ function start() {
   const shards = NAMES.map((name) => ({ name, engine: 'etcd' as const, endpoints: [], weight: 1 }));
   const outages = new Outages({ info: () => undefined, warn: () => undefined }, clock);
   const identity = { id: 'me', address: 'me:1', version: 'test' };
-  const access = { cutOff: undefined, isConnecting: false, update() {} };
+  const access = { cutOff: undefined, isConnecting: false, update() {}, lost: { list: () => [] } };
   const view = new ClusterView(identity, shards, 1, routing, outages, clock, () => [], access);
   const report = (shard: string, reason = '', detail = '', endsAt?: number): void =>
     view.shardState(0, { kind: 'shard', shard, up: reason === '', reason, detail, endsAt });

@@ -12,6 +12,12 @@ import { ShardView } from '../view/shard-view.ts';
 import type { SeenTerms } from '../view/term-changes.ts';
 import type { OwnerMapPublisher } from './owner-map-publisher.ts';
 
+/**
+ * A stopping process shows `leaving` for LIMITS.balancerCheckMs before it hands its slots over. The whole stop can fit
+ * between two polls, and would then look like a crash. So a change of owners causes a read if the last one is this old.
+ */
+const OWNERS_CHANGED_POLL_MS = LIMITS.balancerCheckMs / 2;
+
 export class OwnerFollower {
   private readonly store: ShardStore;
   private readonly publisher: OwnerMapPublisher;
@@ -20,7 +26,8 @@ export class OwnerFollower {
   private readonly view: ShardView;
   /** The terms of the last read that found any. */
   private lastTerms: readonly string[] = [];
-  private isUrgent = false;
+  /** From the last read to the next. */
+  private pollMs: number = LIMITS.followMs;
   private stopped = false;
 
   /** @param verify called whenever all terms are new, as after a restore. While it rejects, the shard is not used */
@@ -37,7 +44,9 @@ export class OwnerFollower {
     this.report = report;
     this.view = new ShardView(store, clock, {
       ownersChanged: (slots) => {
-        if (!this.stopped) publisher.publishOwners(slots, this.view.slots);
+        if (this.stopped) return;
+        publisher.publishOwners(slots, this.view.slots);
+        this.readWithin(OWNERS_CHANGED_POLL_MS);
       },
       keyWritten: (key, value) => {
         if (!this.stopped) publisher.keyWritten(key, value);
@@ -48,8 +57,8 @@ export class OwnerFollower {
   run(): Promise<void> {
     return this.view.follow({
       isWanted: () => !this.stopped,
-      pollMs: () => (this.isUrgent ? LIMITS.termPollMs : LIMITS.followMs),
-      beforeRead: () => void (this.isUrgent = false),
+      pollMs: () => this.pollMs,
+      beforeRead: () => void (this.pollMs = LIMITS.followMs),
       accept: (terms) => this.accept(terms),
       refreshed: () => this.report.readSucceeded(),
       failed: (error) => this.report.readFailed(error),
@@ -58,14 +67,18 @@ export class OwnerFollower {
 
   /** Call this when the owners seem outdated. It causes at most one read every LIMITS.termPollMs. */
   wake(): void {
-    this.isUrgent = true;
-    this.view.reschedule();
+    this.readWithin(LIMITS.termPollMs);
   }
 
   stop(): void {
     this.stopped = true;
     this.view.slots.close();
     this.view.wake();
+  }
+
+  private readWithin(pollMs: number): void {
+    this.pollMs = Math.min(this.pollMs, pollMs);
+    this.view.reschedule();
   }
 
   /** @throws ShardHalted, ShardError */

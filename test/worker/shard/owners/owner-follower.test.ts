@@ -14,8 +14,10 @@ async function follow(rig: WorkerRig, { isWatchSilent = false } = {}) {
   if (isWatchSilent) connection.watch = () => ({ close() {} });
   const owners: string[] = [];
   const seen = { terms: [] as string[], owners: [] as string[], error: undefined as unknown };
+  const states = new Set<string>();
   const publisher = new OwnerMapPublisher('s0', (message) => {
     if (message.kind === 'terms') seen.terms = message.terms.map(({ id }) => id);
+    if (message.kind === 'terms') for (const { state } of message.terms) states.add(state);
     if (message.kind !== 'owners') return;
     for (const [i, slot] of message.slots.entries()) owners[slot] = message.terms[message.owners[i]];
     seen.owners = [...new Set(owners)];
@@ -27,7 +29,7 @@ async function follow(rig: WorkerRig, { isWatchSilent = false } = {}) {
   const follower = new OwnerFollower(connection, clock.for(domain), publisher, report as ShardReport);
   void follower.run();
   await rig.run(SOON_MS);
-  return { follower, connection, seen };
+  return { follower, connection, seen, states };
 }
 
 it('makes one read per followMs while idle, and still sees a takeover at once', async () => {
@@ -49,6 +51,17 @@ it('finds the new owners when it is woken, although its watch is silent', async 
   follower.wake();
   await rig.run(50);
   expect(seen).toEqual({ terms: [workers[1].term], owners: [workers[1].term] });
+});
+
+it('sees that an owner is leaving, although its whole stop fits between two polls', async () => {
+  const { rig, workers } = await WorkerRig.resolved('a', 'b');
+  const { seen, states } = await follow(rig);
+  workers[0].worker.announceStop();
+  await rig.run(LIMITS.balancerCheckMs);
+  void workers[0].worker.leave().then(() => workers[0].worker.stop());
+  await rig.run(LIMITS.followMs);
+  expect(seen.terms).toEqual([workers[1].term]);
+  expect(states).toContain('leaving');
 });
 
 it('reports a halt, and follows the restored store afterwards', async () => {
