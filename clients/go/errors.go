@@ -142,7 +142,7 @@ func ttlPending(name string, pending time.Duration) *Error {
 }
 
 func tooOld(url string) *Error {
-	return &Error{Code: "server_too_old", Message: "the server is too old for this client: upgrade " + url + " to 0.12.0 or later"}
+	return &Error{Code: "server_too_old", Message: "the server is too old for this client: upgrade " + url + " to 0.13.0 or later"}
 }
 
 func closedError() *Error {

@@ -18,8 +18,6 @@ import (
 type link struct {
 	url    string
 	socket *websocket.Conn
-	// The server is newer than 0.12.0.
-	isCurrent bool
 	// These are set by the response to the first ping.
 	clusterReport
 	openedAt time.Time
@@ -40,7 +38,7 @@ func openLink(ctx context.Context, s *settings, url string) (*link, *Error) {
 		return nil, failure
 	}
 	socket.SetReadLimit(receivedBytesMax)
-	l := &link{url: url, socket: socket, isCurrent: socket.Subprotocol() == protocols[0], hasUnsent: make(chan struct{}, 1)}
+	l := &link{url: url, socket: socket, hasUnsent: make(chan struct{}, 1)}
 	if err := l.greet(ctx); err != nil {
 		socket.CloseNow()
 		return nil, err
@@ -71,7 +69,7 @@ func (l *link) greet(ctx context.Context) *Error {
 // send queues a request. Requests that queue up while a frame is written share the next ones.
 func (l *link) send(r request) {
 	l.mu.Lock()
-	l.unsent.add(r.forServer(l.isCurrent))
+	l.unsent.add(r.withDefaultOwner())
 	l.mu.Unlock()
 	select {
 	case l.hasUnsent <- struct{}{}:

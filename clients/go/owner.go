@@ -36,17 +36,9 @@ func ownerOf(program, host string, pid int) string {
 	return program + "@" + host + suffix
 }
 
-// forServer adds the default owner, or removes what a server of 0.12.0 would reject. That server gets no
-// default owner either, because it would keep it when another process adopts the lock.
-func (r request) forServer(isCurrent bool) request {
-	isAdopt := r.Op == "adopt"
-	switch {
-	case !isCurrent:
-		if r.Standby = false; isAdopt {
-			r.Owner = ""
-		}
-	case r.hasOwner:
-	case isAdopt, r.Op == "session.open", r.Op == "acquire" && r.SessionID == "":
+// withDefaultOwner adds the default owner. A session's locks leave it to their session.
+func (r request) withDefaultOwner() request {
+	if !r.hasOwner && (r.Op == "adopt" || r.Op == "session.open" || r.Op == "acquire" && r.SessionID == "") {
 		r.Owner = processOwner()
 	}
 	return r

@@ -9,7 +9,7 @@ import (
 )
 
 // Every server accepts the last protocol, so one that is too old gets as far as the check of its first response.
-var protocols = []string{"holdfast.v1.4.json", "holdfast.v1.3.json", "holdfast.v1.json"}
+var protocols = []string{"holdfast.v1.4.json", "holdfast.v1.json"}
 
 // request is a request of the JSON protocol.
 type request struct {

@@ -156,7 +156,7 @@ export function badRequest(detail: string): HoldfastError {
 
 /** The client has no fallbacks, because servers are upgraded first. */
 export function tooOld(url: string, what = 'this client'): HoldfastError {
-  const message = `The server is too old for ${what}: upgrade ${url} to 0.12.0 or later`;
+  const message = `The server is too old for ${what}: upgrade ${url} to 0.13.0 or later`;
   return new HoldfastError('server_too_old', message);
 }
 

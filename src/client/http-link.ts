@@ -94,7 +94,6 @@ class HttpLink implements Link {
   cluster: string | undefined;
   storage: string | undefined;
   restore: number | undefined;
-  isCurrent = false;
   readonly #apiKey: ApiKey | undefined;
   /** Pings reuse this key, so that they don't call an `apiKey` function every second. */
   #lastKey: string | undefined;
@@ -179,7 +178,7 @@ class HttpLink implements Link {
 
   #sendBatch(batch: readonly Call[]): void {
     const request = batchRequest(
-      batch.map((call) => itemOf(call, this.isCurrent)),
+      batch.map((call) => itemOf(call)),
       batch.length > 1 ? STRAGGLER_MS : undefined,
     );
     this.#request(request, limitMsOf(batch[0]), (status, json) => this.#batchCompleted(batch, status, json));
@@ -259,7 +258,7 @@ class HttpLink implements Link {
 
   #sendToPath(call: Call): void {
     const { id, op, name, token } = call;
-    this.#requestFor(call, requestOf(call, this.isCurrent), limitMsOf(call), (status, json) => {
+    this.#requestFor(call, requestOf(call), limitMsOf(call), (status, json) => {
       const granted = op === Op.acquire && status < 300 && json.name;
       if (!granted || granted === wellFormed(name)) return this.#respond(id, status, json);
       // The proxy has changed since the probe. If this release is lost, the other lock expires with its TTL.
@@ -332,7 +331,7 @@ class HttpLink implements Link {
 
   /** Rejects unless Holdfast itself responds and accepts the key. */
   async #fetch(request: HttpRequest, signal: AbortSignal): Promise<[number, JsonResponse]> {
-    const { url, isCurrent: wasCurrent } = this;
+    const { url } = this;
     const { method, path, headers = {}, body, field } = request;
     if (request !== PING || !this.#lastKey) this.#lastKey = await currentKey(this.#apiKey);
     const content =
@@ -354,8 +353,7 @@ class HttpLink implements Link {
     if (!json || !(isSuccess || (isProblem(json) && status !== 401))) throw rejectionOf(url, status, text);
     this.#silence.reset();
     if (asksToMove) this.#respond(NO_REQUEST, MOVE, { queueLength: Infinity });
-    // A balancer has both versions. The retry leaves out what the older one may have rejected.
-    return status === 400 && wasCurrent && !this.isCurrent ? [504, LOST] : [status, json];
+    return [status, json];
   }
 
   #checkCluster(report: ClusterReport): void {
@@ -367,7 +365,6 @@ class HttpLink implements Link {
     if (mismatch) throw mismatch;
     this.storage = report.storage;
     this.restore = report.restore;
-    this.isCurrent = report.isCurrent === true;
   }
 
   #add(flight: Flight, limitMs: number): void {
@@ -408,12 +405,12 @@ function batchRequest(ops: readonly object[], stragglerMs?: number): HttpRequest
   return { method: 'POST', path: '/v1/batch', body: { ops, stragglerMs }, field: 'results' };
 }
 
-function itemOf(call: Call, isCurrent: boolean): object {
-  return { op: BATCHED[call.op], ...(isForSession(call) ? sessionFieldsOf : fieldsOf)(call, isCurrent) };
+function itemOf(call: Call): object {
+  return { op: BATCHED[call.op], ...(isForSession(call) ? sessionFieldsOf : fieldsOf)(call) };
 }
 
 /** The fields of a call for JSON, which omits undefined values. */
-function fieldsOf(call: Call, isCurrent: boolean): Record<string, unknown> {
+function fieldsOf(call: Call): Record<string, unknown> {
   const { name, token, ttlMs, waitMs, params } = call;
   const fields: Record<string, unknown> = {
     name: wellFormed(name),
@@ -423,7 +420,7 @@ function fieldsOf(call: Call, isCurrent: boolean): Record<string, unknown> {
     waitMs: waitMs || undefined,
     fencingToken: params.fencingToken || undefined,
     metadata: params.metadata ? JSON.parse(params.metadata) : undefined,
-    owner: sentOwnerOf(call, isCurrent) || undefined,
+    owner: sentOwnerOf(call) || undefined,
     mode: params.mode ? MODES[params.mode] : undefined,
     sessionId: params.sessionId || undefined,
     firing: params.firing || undefined,
@@ -434,14 +431,14 @@ function fieldsOf(call: Call, isCurrent: boolean): Record<string, unknown> {
   return fields;
 }
 
-function sessionFieldsOf(call: Call, isCurrent: boolean): Record<string, unknown> {
+function sessionFieldsOf(call: Call): Record<string, unknown> {
   const { op, token, ttlMs } = call;
   if (op !== Op.sessionOpen) return { sessionId: token };
-  return { sessionId: token, ttlMs: ttlMs || undefined, owner: sentOwnerOf(call, isCurrent) || undefined };
+  return { sessionId: token, ttlMs: ttlMs || undefined, owner: sentOwnerOf(call) || undefined };
 }
 
 /** Builds the request for a call that has its own path. */
-function requestOf(call: Call, isCurrent: boolean): HttpRequest {
+function requestOf(call: Call): HttpRequest {
   const { op, token, params } = call;
   const lock = lockPath(call.name);
   // Proxies log paths, and the id is a secret.
@@ -457,7 +454,7 @@ function requestOf(call: Call, isCurrent: boolean): HttpRequest {
       return {
         method: 'POST',
         path: '/v1/sessions',
-        body: sessionFieldsOf(call, isCurrent),
+        body: sessionFieldsOf(call),
         field: 'expiresInMs',
       };
     case Op.sessionKeepAlive:
@@ -465,8 +462,8 @@ function requestOf(call: Call, isCurrent: boolean): HttpRequest {
     case Op.sessionEnd:
       return { method: 'DELETE', ...session };
     default: {
-      const { name: _, ...body } = fieldsOf(call, isCurrent);
-      const headers = params.standby && isCurrent ? { 'holdfast-standby': 'true' } : {};
+      const { name: _, ...body } = fieldsOf(call);
+      const headers = params.standby ? { 'holdfast-standby': 'true' } : {};
       return { method: 'POST', path: lock, headers, body, field: 'expiresInMs' };
     }
   }

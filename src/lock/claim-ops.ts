@@ -59,12 +59,10 @@ export function adopt(decision: Decision, found: number, op: Op, out: Outcome): 
   // The adopter has given up, and its release has overtaken this op.
   if (slot.hasEnded(op.hash | 0, bytes, newAt, newLength, now)) return out.reject('not_held');
   decision.nextNumber();
-  // The previous release can't read an effect with an owner.
-  const adopterLength = slot.upgrade?.isFinal ? op.metadataLength : 0;
-  const adopter = bytes.subarray(op.metadataAt, op.metadataAt + adopterLength);
+  const adopter = bytes.subarray(op.metadataAt, op.metadataAt + op.metadataLength);
   const renamed = replaceToken(slot, row, bytes.subarray(newAt, newAt + newLength), adopter, now);
   if (op.ttlMs !== 0) claims.setTtlMs(renamed, op.ttlMs);
-  effects.adopted(slot, renamed, adopterLength > 0);
+  effects.adopted(slot, renamed, adopter.length > 0);
   decision.notifyWatchers(renamed);
   restartTtl(decision, renamed, op, out);
 }

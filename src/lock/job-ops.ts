@@ -44,10 +44,8 @@ export function skipFiring(decision: Decision, found: number, op: Op, out: Outco
   out.status = 204;
   if (known?.outcome === 'succeeded') return;
   const before = known ?? neverRun(decision, op);
-  // The previous release can't read the mark, and infers it only from 0 attempts.
-  const isSkipped = known === undefined || slot.upgrade?.isFinal === true;
   const endedAt = before.endedAt || endTimeOf(decision, before);
-  const firing = { ...before, isSkipped, endedAt, keepMs: op.keepMs };
+  const firing = { ...before, isSkipped: true, endedAt, keepMs: op.keepMs };
   const event = { why: TrailWhy.skipped, claim: 0, principal: principalOf(op) };
   record(decision, jobKeyOf(op), withOutcome(decision, firing, 'succeeded'), event);
   tellOfSuccess(decision, slot.contendedLockOf(row));

@@ -191,8 +191,6 @@ export const KindFlag = {
   /** The client has stopped responding, so its waiter is passed over until the wait is sent again. */
   silent: flagOf(64, Kind.cancel),
 
-  /** Only 0.12.0 reads it, and treats a session as narrow without it (docs/internals/sessions.md). */
-  knowsWide: flagOf(64, Kind.sessionRenew, Kind.sessionGet, Kind.sessionEnd),
   /** All stubs of the wide session are renewed. */
   afterStubs: flagOf(16, Kind.sessionRenew),
   /** Widens the session: joins the slot and all lower ones of its place. */

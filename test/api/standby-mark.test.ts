@@ -1,5 +1,5 @@
 /** The mark of a wait that lasts for ever by design, on its way from each protocol to the worker. */
-import { afterAll, beforeAll, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, expect, test } from 'vitest';
 import { until } from '../../harness/patience.ts';
 import { writeRequest } from '../../loadtest/frames/write-request.ts';
 import { Kind } from '../../src/platform/op.ts';
@@ -73,17 +73,7 @@ test.each(Object.entries(PATHS))('%s carries the mark, directly and forwarded', 
     }
 });
 
-test.each(Object.entries(PATHS))(
-  'until the upgrade is final, %s is forwarded without it',
-  async (_, send) => {
-    using _shut = vi.spyOn(forwarder.routing.upgrade, 'isFinal', 'get').mockReturnValue(false);
-    const name = `standby-${names++}`;
-    expect(await send(forwarder, name, true)).toBe(201);
-    expect(arrived.get(name)).toBe(false);
-  },
-);
-
-test('an HTTP body is told to use the header, which the previous release ignores', async () => {
+test('an HTTP body is told to use the header', async () => {
   const reply = await call(owner, 'POST', '/v1/locks/in-body', { standby: true });
   expect(expectProblem(reply, 'bad_request')).toEqual(['/standby']);
   expect(reply.body.detail).toContain('Holdfast-Standby');

@@ -70,8 +70,8 @@ const call = fc
 const textOf = (op: ServerOp, at: number, length: number) =>
   Buffer.from(op.bytes.slice(at, at + length)).toString();
 
-function expectUnderstood(op: ServerOp, call: Call, isCurrent: boolean): void {
-  const sentOwner = call.params.owner ?? (isCurrent ? processOwner().text : '');
+function expectUnderstood(op: ServerOp, call: Call): void {
+  const sentOwner = call.params.owner ?? processOwner().text;
   expect([op.kind, op.id]).toEqual([call.op, call.id]);
   if (call.op === Op.ping || call.op === Op.cancel) return;
   const isSession = call.op >= Op.sessionOpen && call.op <= Op.sessionEnd;
@@ -90,12 +90,12 @@ function expectUnderstood(op: ServerOp, call: Call, isCurrent: boolean): void {
     const { mode, lockDelayMs } = call.params;
     expect([op.mode, op.waitMs, op.lockDelayMs]).toEqual([mode, call.waitMs, lockDelayMs]);
     expect(textOf(op, op.ownerAt, op.ownerLength)).toBe(sentOwner);
-    expect(op.isStandby).toBe(isCurrent && call.params.standby);
+    expect(op.isStandby).toBe(call.params.standby);
   }
   if (call.op === Op.adopt) {
     const tokens = [textOf(op, op.tokenAt, op.tokenLength), textOf(op, op.ownerAt, op.ownerLength)];
     expect(tokens).toEqual([call.params.oldToken, call.token]);
-    expect(textOf(op, op.metadataAt, op.metadataLength)).toBe(isCurrent ? sentOwner : '');
+    expect(textOf(op, op.metadataAt, op.metadataLength)).toBe(sentOwner);
   }
   if (call.op === Op.force) expect(textOf(op, op.metadataAt, op.metadataLength)).toBe(call.params.reason);
   if (call.op === Op.force) expect(op.argument).toBe(call.params.fencingToken);
@@ -103,12 +103,12 @@ function expectUnderstood(op: ServerOp, call: Call, isCurrent: boolean): void {
 
 test('the server decodes every request that the client encodes', async () => {
   await fc.assert(
-    fc.property(fc.array(call, { minLength: 1, maxLength: 12 }), fc.boolean(), (calls, isCurrent) => {
+    fc.property(fc.array(call, { minLength: 1, maxLength: 12 }), (calls) => {
       const out = new Writer();
       for (const one of calls) {
         // The service accepts only one token.
         if (one.op === Op.verify) one.params = PLAIN_PARAMS;
-        writeCall(out, one, isCurrent);
+        writeCall(out, one);
       }
       expect(countRequests(out.view, out.length)).toBe(calls.length);
       const op = new ServerOp();
@@ -116,7 +116,7 @@ test('the server decodes every request that the client encodes', async () => {
       for (const one of calls) {
         const next = at + out.view.getUint16(at, true);
         expect(parseRequest(out.bytes, out.view, at, op, ANONYMOUS)).toBe('');
-        expectUnderstood(op, one, isCurrent);
+        expectUnderstood(op, one);
         at = next;
       }
     }),

@@ -7,7 +7,6 @@ import { FRONT_BEHIND_NGINX } from './stage.ts';
 // These choose among the addresses of servers, which a balancer hides.
 if (!FRONT_BEHIND_NGINX) await import('./scenarios/addresses.ts');
 await import('./scenarios/restores.ts');
-await import('./scenarios/previous-release.ts');
 await import('./scenarios/upkeep.ts');
 await import('./scenarios/servers.ts');
 await import('./scenarios/proxies.ts');

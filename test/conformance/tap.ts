@@ -154,9 +154,12 @@ export class Tap {
     far.on('message', (frame: Buffer, binary) => {
       if (this.dropsResponses) return;
       this.messages += countMessages(frame, binary);
-      near.send(unreported && /v1\.[34]/.test(far.protocol) ? greetingOf(unreported, frame, binary) : frame, {
-        binary,
-      });
+      near.send(
+        unreported && /v1\.[3-9]/.test(far.protocol) ? greetingOf(unreported, frame, binary) : frame,
+        {
+          binary,
+        },
+      );
       unreported = undefined;
     });
     near.on('error', () => undefined);

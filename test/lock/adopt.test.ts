@@ -61,15 +61,13 @@ it('changes nothing but the token, and keeps the order of holders and waiters', 
 });
 
 it.each([
-  { earlier: 'orders@web-2:4711', adopter: 'jobs@worker-1:9', isFinal: true, later: 'jobs@worker-1:9' },
-  { earlier: 'orders@web-2:4711', adopter: 'é'.repeat(128), isFinal: true, later: 'é'.repeat(128) },
-  { earlier: 'orders@web-2:4711', adopter: '', isFinal: true, later: '' },
-  { earlier: 'orders@web-2:4711', adopter: 'jobs@worker-1:9', isFinal: false, later: '' },
-  { earlier: '', adopter: 'jobs@worker-1:9', isFinal: true, later: 'jobs@worker-1:9' },
-  { earlier: 'export of order 7', adopter: 'jobs@worker-1:9', isFinal: true, later: 'export of order 7' },
-  { earlier: 'ann@laptop', adopter: '', isFinal: false, later: 'ann@laptop' },
-])('turns the owner "$earlier" into "$later", also in a replay', ({ earlier, adopter, isFinal, later }) => {
-  rig.slot.upgrade = { isFinal };
+  { earlier: 'orders@web-2:4711', adopter: 'jobs@worker-1:9', later: 'jobs@worker-1:9' },
+  { earlier: 'orders@web-2:4711', adopter: 'é'.repeat(128), later: 'é'.repeat(128) },
+  { earlier: 'orders@web-2:4711', adopter: '', later: '' },
+  { earlier: '', adopter: 'jobs@worker-1:9', later: 'jobs@worker-1:9' },
+  { earlier: 'export of order 7', adopter: 'jobs@worker-1:9', later: 'export of order 7' },
+  { earlier: 'ann@laptop', adopter: '', later: 'ann@laptop' },
+])('turns the owner "$earlier" into "$later", also in a replay', ({ earlier, adopter, later }) => {
   run('acquire', OLD, { owner: earlier, metadata: '{"a":1}' });
   adopt('uuid:new', { metadata: adopter });
   const expected = [{ owner: later, metadata: '{"a":1}' }];

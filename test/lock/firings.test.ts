@@ -97,38 +97,30 @@ describe('a skip', () => {
   const skip = (rig: JobsRig, firing: string): unknown => rig.run({ kind: 'jobSkip', name: 'job', firing });
   const jobOf = (rig: JobsRig) => rig.slot.jobs!.jobs.get('job')!;
 
-  // The previous release reads only the outcomes 0 to 3.
-  test.each([
-    [true, 4],
-    [false, 1],
-  ])(
-    "keeps an attempt's times and owner; if the upgrade is final: %s, it stores outcome %i",
-    (isFinal, outcome) => {
-      const rig = new JobsRig();
-      rig.slot.upgrade = { isFinal };
-      rig.start('a', 'mon');
-      rig.pass(500);
-      rig.end('a', 'failed');
-      const { startedAt, endedAt } = jobOf(rig).newest!;
-      rig.pass(60_000);
-      skip(rig, 'mon');
-      skip(rig, 'sun');
-      rig.takeOver();
-      rig.handOver();
-      expect(jobOf(rig).find('mon')).toMatchObject({
-        outcome: 'succeeded',
-        isSkipped: isFinal,
-        owner: 'a',
-        startedAt,
-        endedAt,
-      });
-      expect(jobOf(rig).find('sun')).toMatchObject({ outcome: 'succeeded', isSkipped: true });
-      const { records } = readCheckpoint(
-        encodeCheckpoint(rig.slot, CHUNK_BYTES_MIN).map((one) => Buffer.from(one)),
-      );
-      expect(records.filter(({ kind }) => kind === 'firing')).toMatchObject([{ outcome }, { outcome: 1 }]);
-    },
-  );
+  test("keeps an attempt's times and owner", () => {
+    const rig = new JobsRig();
+    rig.start('a', 'mon');
+    rig.pass(500);
+    rig.end('a', 'failed');
+    const { startedAt, endedAt } = jobOf(rig).newest!;
+    rig.pass(60_000);
+    skip(rig, 'mon');
+    skip(rig, 'sun');
+    rig.takeOver();
+    rig.handOver();
+    expect(jobOf(rig).find('mon')).toMatchObject({
+      outcome: 'succeeded',
+      isSkipped: true,
+      owner: 'a',
+      startedAt,
+      endedAt,
+    });
+    expect(jobOf(rig).find('sun')).toMatchObject({ outcome: 'succeeded', isSkipped: true });
+    const { records } = readCheckpoint(
+      encodeCheckpoint(rig.slot, CHUNK_BYTES_MIN).map((one) => Buffer.from(one)),
+    );
+    expect(records.filter(({ kind }) => kind === 'firing')).toMatchObject([{ outcome: 4 }, { outcome: 1 }]);
+  });
 
   test('of a running attempt records when that attempt ends', () => {
     const rig = new JobsRig();

@@ -69,15 +69,10 @@ export class SlotRig {
   /** Row → the earliest timer that is set for it. */
   private readonly timers = new Map<number, number>();
 
-  constructor(
-    now = 1_000,
-    slot = new Slot(SLOT, ENDED_KEEP_MS),
-    trail?: TrailWriter,
-    upgrade?: Slot['upgrade'],
-  ) {
+  constructor(now = 1_000, slot = new Slot(SLOT, ENDED_KEEP_MS), trail?: TrailWriter, Writer = EffectWriter) {
     this.now = now;
     this.slot = slot;
-    this.effects = new EffectWriter(HEADROOM + 4 * EFFECT_BYTES_MAX, HEADROOM, trail, upgrade);
+    this.effects = new Writer(HEADROOM + 4 * EFFECT_BYTES_MAX, HEADROOM, trail);
   }
 
   run(words: OpWords): OpResult {

@@ -7,9 +7,9 @@
  * The subprotocols that the client offers, the preferred one first. Every server accepts the last one, so its first
  * response can show that it is too old.
  */
-export const PROTOCOLS = ['holdfast.v1.4.bin', 'holdfast.v1.3.bin', 'holdfast.v1.bin'];
+export const PROTOCOLS = ['holdfast.v1.4.bin', 'holdfast.v1.bin'];
 /** Offered before them for direct routing: they add the event ROUTES. */
-export const ROUTED_PROTOCOLS = ['holdfast.v1.4.routed.bin', 'holdfast.v1.3.routed.bin'];
+export const ROUTED_PROTOCOLS = ['holdfast.v1.4.routed.bin'];
 
 /** The id of responses and events that belong to no request. */
 export const NO_REQUEST = 0xffff_ffff;

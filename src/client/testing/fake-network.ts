@@ -157,7 +157,7 @@ class FakeLink implements Link {
   #serve(id: number, call: Call & { readonly maxHoldMs?: number }): void {
     const { op, token, ttlMs, waitMs, maxHoldMs = Infinity } = call;
     const name = asReceived(call.name);
-    const params = { ...call.params, owner: asReceived(sentOwnerOf(call, true)) };
+    const params = { ...call.params, owner: asReceived(sentOwnerOf(call)) };
     const request = { op, name, token, ttlMs, waitMs, params, listener: this.#listener };
     const respond: Respond = (response) => {
       if (response.status >= 200) this.#withdrawals.delete(id);

@@ -111,19 +111,15 @@ export class Call {
   failed(_error: HoldfastError): void {}
 }
 
-/**
- * Returns the owner to send, or undefined for the default one. `isCurrent` is as in `ClusterReport`: 0.12.0 takes no
- * owner in an adopt, so an adopted lock would keep the default there. A session's locks leave it to their session.
- */
-export function givenOwnerOf({ op, params }: Call, isCurrent: boolean): string | undefined {
-  if (!isCurrent) return op === Op.adopt ? '' : (params.owner ?? '');
+/** Returns the owner to send, or undefined for the default one. A session's locks leave it to their session. */
+export function givenOwnerOf({ params }: Call): string | undefined {
   return params.owner ?? (params.sessionId ? '' : undefined);
 }
 
 /** Returns the owner to send, as text. */
-export function sentOwnerOf(call: Call, isCurrent: boolean): string {
+export function sentOwnerOf(call: Call): string {
   const hasOwner = call.op === Op.acquire || call.op === Op.adopt || call.op === Op.sessionOpen;
-  return hasOwner ? (givenOwnerOf(call, isCurrent) ?? processOwner().text) : '';
+  return hasOwner ? (givenOwnerOf(call) ?? processOwner().text) : '';
 }
 
 /** Whether the server has yet to accept the last copy of a wait or watch. */

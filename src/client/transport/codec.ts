@@ -40,8 +40,8 @@ function has(fields: number, field: number): boolean {
   return (fields & field & 0xff) !== 0;
 }
 
-/** Appends the request for this call. `isCurrent` is as in `ClusterReport`. */
-export function writeCall(out: Writer, call: Call, isCurrent = false): void {
+/** Appends the request for this call. */
+export function writeCall(out: Writer, call: Call): void {
   const { params, op } = call;
   const start = out.length;
   let fields = BODIES[op];
@@ -51,12 +51,12 @@ export function writeCall(out: Writer, call: Call, isCurrent = false): void {
     flags |= Wire.HAS_OPTIONAL;
   }
   if (call.wasAcquireSentOnce) flags |= Wire.SENT_ONCE;
-  if (params.standby && isCurrent) flags |= Wire.STANDBY;
-  writeBody(out, call, fields, isCurrent);
+  if (params.standby) flags |= Wire.STANDBY;
+  writeBody(out, call, fields);
   const { view } = out;
-  if (op === Op.adopt && isCurrent) {
+  if (op === Op.adopt) {
     flags |= Wire.HAS_OPTIONAL;
-    const ownerLength = writeOwner(out, call, isCurrent);
+    const ownerLength = writeOwner(out, call);
     view.setUint16(out.length, ownerLength, true);
     out.length += 2;
   }
@@ -75,12 +75,12 @@ export function writeCall(out: Writer, call: Call, isCurrent = false): void {
 }
 
 /** Returns its length in bytes. */
-function writeOwner(out: Writer, call: Call, isCurrent: boolean): number {
-  const owner = givenOwnerOf(call, isCurrent);
+function writeOwner(out: Writer, call: Call): number {
+  const owner = givenOwnerOf(call);
   return owner === undefined ? out.append(processOwner().bytes) : out.text(owner);
 }
 
-function writeBody(out: Writer, call: Call, fields: number, isCurrent: boolean): void {
+function writeBody(out: Writer, call: Call, fields: number): void {
   const { name, token, ttlMs, waitMs, params } = call;
   const { view } = out;
   let at = out.length + Wire.HEAD_BYTES;
@@ -99,7 +99,7 @@ function writeBody(out: Writer, call: Call, fields: number, isCurrent: boolean):
   if (params.oldToken) view.setUint8(at++, out.text(params.oldToken));
   if (has(fields, Wire.TOKEN)) view.setUint8(at++, out.text(token));
   if (has(fields, Wire.OWNER)) {
-    view.setUint16(at, writeOwner(out, call, isCurrent), true);
+    view.setUint16(at, writeOwner(out, call), true);
     at += 2;
   }
   if (has(fields, Wire.METADATA)) at = out.sizedString(at, params.metadata);

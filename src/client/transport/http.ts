@@ -31,7 +31,7 @@ export async function callHttp(
       ...request,
       headers: { ...headers, ...authorization, ...cluster, ...newest },
     });
-    if (response.cluster && response.restore === undefined) throw tooOld(url);
+    if (response.cluster && response.protocol === undefined) throw tooOld(url);
     return response;
   } catch (error) {
     if (error instanceof HoldfastError) throw error;

@@ -74,7 +74,6 @@ export class WebSocketLink implements Link {
   cluster: string | undefined;
   storage: string | undefined;
   restore: number | undefined;
-  isCurrent = false;
   load: number | undefined;
   region: string | undefined;
   /** Until the socket is open: whether to ask for it. */
@@ -118,7 +117,7 @@ export class WebSocketLink implements Link {
     this.#socket?.cork?.(true);
     for (const group of upkeepFirst(calls)) {
       for (const call of group) {
-        writeCall(out, call, this.isCurrent);
+        writeCall(out, call);
         if (out.length >= FRAME_BYTES) this.#flush();
       }
       if (out.length > 0) this.#flush();
@@ -153,7 +152,6 @@ export class WebSocketLink implements Link {
     const events: SocketEvents = {
       opened: (requestId, selected = '') => {
         this.isRouted = ROUTED_PROTOCOLS.includes(selected);
-        this.isCurrent = selected === PROTOCOLS[0] || selected === ROUTED_PROTOCOLS[0];
         this.#requestId = requestId;
         this.ping();
       },

@@ -39,15 +39,15 @@ export interface ClusterReport {
   readonly cluster?: string | undefined;
   /** `etcd` or `embedded`. */
   readonly storage?: string | undefined;
-  /** Rises with each restore of the cluster; 0 if there was none. Servers before 0.12.0 don't report it. */
+  /** Rises with each restore of the cluster; 0 if there was none. */
   readonly restore?: number | undefined;
-  /** Whether the server is newer than 0.12.0, and so knows standbys and the owner in an adopt. */
-  readonly isCurrent?: boolean;
 }
 
 export interface HttpResponse extends ClusterReport {
   readonly status: number;
   readonly text: string;
+  /** The newest version of the protocols. Servers before 0.13.0 don't report it. */
+  readonly protocol?: string | undefined;
   /** Whether the server asks the client to use another one. */
   readonly asksToMove?: boolean;
 }
@@ -70,7 +70,7 @@ export function reportOf(
     cluster: header('holdfast-cluster'),
     storage: header('holdfast-storage'),
     restore: restore === undefined ? undefined : Number(restore),
-    isCurrent: header('holdfast-protocol') !== undefined,
+    protocol: header('holdfast-protocol'),
     asksToMove: header('holdfast-move') !== undefined,
   };
 }

@@ -7,8 +7,9 @@ import type { ShardStore } from '../../storage/store.ts';
 import { checkReleases } from './upgrade-survey.ts';
 
 /**
- * This version always writes the formats of the previous release. So it finishes the upgrade to that release if need
- * be, which needs all older processes to have stopped. Workers mark the shards that don't respond now.
+ * This version needs at least the formats of the previous release, which have no gate any more. So it finishes the
+ * upgrade to that release if need be, for which all older processes must have stopped. Workers mark the shards that
+ * don't respond now.
  * @param mayFinishAlone no other process can use the shards, and this one allows no rollback
  * @throws ClusterMismatch, ClusterUnreachable
  */

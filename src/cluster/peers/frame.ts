@@ -3,9 +3,8 @@
  * its own link to each peer. Forwards travel in one direction on a link, and responses in the other.
  *
  *   to the owner                                                         little-endian
- *     frame   := seenRejections:u32 sentAt:f64 (report | follows | wanted? group*)    without groups it is a ping
+ *     frame   := seenRejections:u32 sentAt:f64 (report | wanted? group*)    without groups it is a ping
  *     report  := ff:7 fe size:u32 json                 the sender's health (cluster/peers/health-report.ts)
- *     follows := ff:7 fd 0:u32                         sent only by 0.12.0, and skipped
  *     wanted  := ff:8 size:u32 slot:u16*               the slots that the sender waits for, ascending
  *     group   := term:8 size:u32 forward*              the 16 hex digits of the term; bytes of its forwards
  *     forward                                          as in forward.ts
@@ -42,7 +41,7 @@ import { readForward, writeForward } from './forward.ts';
 export const NO_FORWARD = 0xffff_ffff;
 /** The id of the owner's report, and the second half of the reserved term id that marks the sender's. */
 export const REPORT = 0xffff_fffe;
-/** Likewise for the owner's backlog, and for the sender's `follows`. */
+/** Likewise for the owner's backlog. */
 export const BACKLOG = 0xffff_fffd;
 
 /** A frame of this size is sent before the event-loop turn ends. */
@@ -230,7 +229,7 @@ export class FrameReader {
     return true;
   }
 
-  /** Reads `report`, `follows` or `wanted`, if present. Returns where the groups begin, or -1 if it is malformed. */
+  /** Reads `report` or `wanted`, if present. Returns where the groups begin, or -1 if it is malformed. */
   private readPreamble(): number {
     const { view, bytes } = this;
     this.wanted = undefined;
@@ -239,9 +238,6 @@ export class FrameReader {
     if (view.getUint32(FRAME_HEAD_BYTES + 4) === REPORT) {
       this.report = readSizedReport(bytes, view, first - 4, bytes.length);
       return this.report === undefined ? -1 : bytes.length;
-    }
-    if (view.getUint32(FRAME_HEAD_BYTES + 4) === BACKLOG) {
-      return first === bytes.length ? first : -1;
     }
     if (!this.isWanted(FRAME_HEAD_BYTES)) return FRAME_HEAD_BYTES;
     const size = view.getUint32(first - 4, true);

@@ -9,7 +9,6 @@ import type { Collector } from '../../worker/channel/pool/collector.ts';
 import type { Clock, Timer } from '../../platform/clock.ts';
 import type { ErrorCode } from '../../platform/errors.ts';
 import { type Op, OpFlag } from '../../platform/op.ts';
-import type { UpgradeGate } from '../../platform/upgrade-gate.ts';
 import type { TermInfo } from '../../worker/channel/messages.ts';
 import { ForwardCleanup } from './forwarding/forward-cleanup.ts';
 import { NO_FORWARDER } from './forwarding/forwarder.ts';
@@ -29,7 +28,6 @@ export class ClientRouter {
   private readonly collector: Collector;
   private readonly ownership: SlotOwnership;
   private readonly clock: Clock;
-  private readonly upgrade: UpgradeGate;
   private readonly forwards: OpenForwards;
   private readonly returnOrder = new ReturnOrder();
   private readonly cleanup: ForwardCleanup;
@@ -46,7 +44,7 @@ export class ClientRouter {
   constructor(
     collector: Collector,
     ownership: SlotOwnership,
-    settings: { readonly slots: number; readonly clock: Clock; readonly upgrade: UpgradeGate },
+    settings: { readonly slots: number; readonly clock: Clock },
     reject: (op: Op, code: ErrorCode) => void,
     onWaitingSlots: () => void,
     onRetry: (slot: number) => void,
@@ -54,7 +52,6 @@ export class ClientRouter {
     this.collector = collector;
     this.ownership = ownership;
     this.clock = settings.clock;
-    this.upgrade = settings.upgrade;
     this.reject = reject;
     this.onRetry = onRetry;
     this.forwards = new OpenForwards(settings.slots);
@@ -171,8 +168,6 @@ export class ClientRouter {
     const term = ownership.map.remote(slot);
     if (term === undefined || !this.forwards.mayGoTo(slot, term.id)) return false;
     if (this.ttlGate.holdBack(op)) return false;
-    // The previous release would reject the mark, which is not worth a failed acquire.
-    if (op.isStandby && !this.upgrade.isFinal) op.isStandby = false;
     const outcome = this.forwarder.forward(term, op);
     if (outcome === 'taken') this.forwards.begin(slot, term.id);
     else if (outcome === 'full') this.reject(op, 'overloaded');

@@ -68,9 +68,9 @@ import type { Slot } from '../slot.ts';
 import type { FiringEvent } from './trail.ts';
 import type { TrailWriter } from './trail-writer.ts';
 
-/** Each effect is complete by itself. */
+/** Each effect is complete by itself. Releases before 0.13.0 wrote it. */
 export const ENTRY_VERSION = 1;
-/** The effects share a base and common fields. 0.12.0 can't read it. */
+/** The effects share a base and common fields. */
 export const COMPACT_VERSION = 2;
 
 /**
@@ -156,19 +156,12 @@ export class EffectWriter extends ByteWriter {
   readonly hasAllRenewals: boolean;
   /** The rows that the effects changed or removed, as `granted` or `queued` would add them again (undo.ts). */
   oldRows: EffectWriter | undefined = undefined;
-  /** Whether the entry has COMPACT_VERSION. */
-  isCompact = false;
-  private readonly upgrade: Slot['upgrade'];
   private base = 0;
   private readonly common = new Common();
 
-  /**
-   * @param capacity bytes in total, headroom included
-   * @param upgrade once it is final, the entries that begin are compact
-   */
-  constructor(capacity: number, headroom: number, trail?: TrailWriter, upgrade?: Slot['upgrade']) {
+  /** @param capacity bytes in total, headroom included */
+  constructor(capacity: number, headroom: number, trail?: TrailWriter) {
     super(new Uint8Array(capacity), headroom);
-    this.upgrade = upgrade;
     this.headroom = headroom;
     this.trail = trail;
     this.hasAllRenewals = trail?.hasAllRenewals ?? false;
@@ -178,15 +171,14 @@ export class EffectWriter extends ByteWriter {
   reset(): void {
     this.at = this.start = this.headroom;
     this.count = this.base = this.common.at = 0;
-    this.isCompact = this.upgrade?.isFinal ?? false;
-    this.u8(this.isCompact ? COMPACT_VERSION : ENTRY_VERSION);
+    this.u8(COMPACT_VERSION);
     this.oldRows?.reset();
   }
 
   /** Puts the wall clock's time in front of the effects, so that no op pays for it. Takes TIME_BYTES of the headroom. */
   stamp(wallMs: number): void {
     this.start = this.headroom - TIME_BYTES;
-    this.bytes[this.start] = this.isCompact ? COMPACT_VERSION : ENTRY_VERSION;
+    this.bytes[this.start] = COMPACT_VERSION;
     putTime(this.view, this.start + 1, wallMs);
   }
 
@@ -376,7 +368,7 @@ export class EffectWriter extends ByteWriter {
   /** Begins an effect without checking for space. Returns the offset of its body; the caller must advance `at`. */
   putHead(head: number, slot: number, number: number): number {
     let aboveBase = number - this.base;
-    if ((aboveBase < 0 || aboveBase > ABOVE_BASE_MAX) && this.isCompact) {
+    if (aboveBase < 0 || aboveBase > ABOVE_BASE_MAX) {
       aboveBase = Math.min(number, BASE_MARGIN);
       this.putBase(number - aboveBase);
     }
@@ -386,7 +378,7 @@ export class EffectWriter extends ByteWriter {
     return putVarint(view, putVarint(view, at + 1, slot), aboveBase);
   }
 
-  /** In a compact entry, call this before the head of a claim. `at` is the row's position in the arena. */
+  /** Call this before the head of a claim. `at` is the row's position in the arena. */
   putCommon(arena: Arena, at: number): void {
     const ownerAt = arena.keyAt(at) + arena.keyLength(at) + arena.tokenLength(at);
     this.common.write(
@@ -412,11 +404,10 @@ export class EffectWriter extends ByteWriter {
   }
 
   private claim(kind: number, slot: Slot, row: number): void {
-    const { isCompact } = this;
     this.reserve(EFFECT_ONE_MAX);
-    if (isCompact) this.putCommon(slot.arena, row - slot.arena.base);
-    this.at = this.putHead(kind | claimFlags(slot, row, isCompact), slot.number, slot.fencingToken(row));
-    writeClaim(this, slot, row, isCompact);
+    this.putCommon(slot.arena, row - slot.arena.base);
+    this.at = this.putHead(kind | claimFlags(slot, row, true), slot.number, slot.fencingToken(row));
+    writeClaim(this, slot, row, true);
   }
 
   private begin(head: number, slot: Slot, number: number, bytes: number): void {

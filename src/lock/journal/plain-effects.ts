@@ -19,49 +19,37 @@ import { GRANT_UNKNOWN, JUST_GRANTED, TrailFlag, TrailKind, TrailMore } from './
 
 const GRANTED_HEAD = EffectKind.granted;
 const RELEASED_HEAD = EffectKind.ended | (EndReason.released << 4);
-const { uuid: HAS_UUID, owner: HAS_OWNER, metadata: HAS_METADATA, more: HAS_MORE } = ClaimFlag;
+const { uuid: HAS_UUID, metadata: HAS_METADATA, more: HAS_MORE } = ClaimFlag;
 /** Testing these before a call keeps rare fields out of V8's budget for inlining. */
 const { options: HAS_LIMIT, lockDelay: HAS_LOCK_DELAY, bound: BOUND } = RowFlag;
 
 export function writeGranted(effects: EffectWriter, slot: number, arena: Arena, at: number): void {
   const { view } = arena;
-  const { view: out, isCompact } = effects;
-  if (isCompact) effects.putCommon(arena, at);
+  const out = effects.view;
+  effects.putCommon(arena, at);
   const keyLength = arena.keyLength(at);
-  const ownerLength = isCompact ? 0 : arena.ownerLength(at);
   const metadataLength = arena.metadataLength(at);
   const tokenLength = arena.tokenLength(at);
-  const principalLength = isCompact ? 0 : arena.principalLength(at);
   const isUuid = tokenLength === UUID_BYTES;
   const rowFlags = arena.flags(at);
   const limit = rowFlags & HAS_LIMIT ? limitAt(arena, at) : 0;
   const lockDelayMs = rowFlags & HAS_LOCK_DELAY ? lockDelayAt(arena, at) : 0;
   const stub = rowFlags & BOUND ? stubAt(arena, at) : 0;
   const more =
-    modeAt(arena, at) |
-    (stub !== 0 ? MoreFlag.stub : 0) |
-    (lockDelayMs > 0 ? MoreFlag.lockDelay : 0) |
-    (principalLength > 0 ? MoreFlag.principal : 0);
+    modeAt(arena, at) | (stub !== 0 ? MoreFlag.stub : 0) | (lockDelayMs > 0 ? MoreFlag.lockDelay : 0);
   const flags =
-    (isUuid ? HAS_UUID : 0) |
-    (ownerLength > 0 ? HAS_OWNER : 0) |
-    (metadataLength > 0 ? HAS_METADATA : 0) |
-    (more !== 0 ? HAS_MORE : 0);
+    (isUuid ? HAS_UUID : 0) | (metadataLength > 0 ? HAS_METADATA : 0) | (more !== 0 ? HAS_MORE : 0);
   let to = effects.putHead(GRANTED_HEAD | flags, slot, arena.fencingToken(at));
   if (more !== 0) out.setUint8(to++, more);
   out.setInt32(to, arena.hash(at), true);
-  to = putVarint(out, isCompact ? to + 4 : putVarint(out, to + 4, arena.ttlMs(at)), keyLength);
+  to = putVarint(out, to + 4, keyLength);
   if (!isUuid) out.setUint8(to++, tokenLength);
-  if (ownerLength > 0) to = putVarint(out, to, ownerLength);
   if (metadataLength > 0) to = putVarint(out, to, metadataLength);
   if (limit > 0) to = putVarint(out, to, limit);
   if (lockDelayMs > 0) to = putVarint(out, to, lockDelayMs);
-  if (principalLength > 0) to = putVarint(out, to, principalLength);
   if (stub !== 0) to = putVarint(out, to, arena.fencingToken(at) - arena.fencingToken(stub - arena.base));
-  const length = keyLength + tokenLength + ownerLength;
-  to = copyWords(view, arena.keyAt(at), length, out, to);
+  to = copyWords(view, arena.keyAt(at), keyLength + tokenLength, out, to);
   if (metadataLength > 0) to = copyWords(view, arena.metadataAt(at), metadataLength, out, to);
-  if (principalLength > 0) to = copyWords(view, arena.keyAt(at) + length, principalLength, out, to);
   effects.at = to;
 }
 

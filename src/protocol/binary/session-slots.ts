@@ -7,7 +7,7 @@
  *                    length of the bits, and in place of `retryAfterMs` the `sinceIntactMs` of `WideSlots`
  *   from a term      isLost:u8, then the slots that the op has covered, as bits. `queue` has the number of locks
  *
- * The last two are sent only in response to the flags `knowsWide`, `widens` and `wholeTerm`.
+ * The last one is sent only in response to the flag `wholeTerm`.
  */
 import { SlotSet } from '../../platform/slot-set.ts';
 import { type OpResponse, Section } from './response.ts';

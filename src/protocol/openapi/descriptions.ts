@@ -140,8 +140,7 @@ export const DESCRIPTIONS: Readonly<Record<RouteId, readonly string[]>> = {
     'holder keeps the lock.',
     '',
     'Its record has the `outcome` `succeeded`, is `skipped`, and keeps the owner and times of an earlier',
-    "attempt. Without one, it has 0 `attempts`, and the admin's principal as its owner. Until an upgrade",
-    'from 0.12.0 is final, only such a record is marked as `skipped`.',
+    "attempt. Without one, it has 0 `attempts`, and the admin's principal as its owner.",
   ],
   openSession: [
     'Returns 201, or 200 for a retry with the same `sessionId`. The session ends if no keep-alive arrives',

@@ -252,9 +252,9 @@ export interface TermRecord {
 export interface ClusterRecord {
   /** A release starts only on formats that it knows. 2 added moves of slots, 3 places. From 4 on, see upgrade.ts. */
   readonly format: number;
-  /** The upgrade to 0.12.0 is final. */
+  /** 0.12.0 wrote this instead of a `finalFormat` of 4. */
   readonly final?: true | undefined;
-  /** The highest format whose upgrade is final. 0.12.0 writes only `final`. */
+  /** The highest format whose upgrade is final. */
   readonly finalFormat?: number | undefined;
   readonly id: string;
   readonly slots: number;

@@ -103,8 +103,7 @@ export function decodePlan(value: Uint8Array): ShardsPlan | undefined {
 
 /** @param value the stored plan, if there is one */
 export function barredPlan(format: number, value: Uint8Array | undefined): Uint8Array {
-  const bar = format === FIRST_GATED_FORMAT ? 'upgraded' : `upgraded ${format}`;
-  return Buffer.from(`${bar}\n${splitBar(value).json}`);
+  return Buffer.from(`upgraded ${format}\n${splitBar(value).json}`);
 }
 
 /** Replaces the shard's copy if it is older than `plan`. Returns whether it did. */

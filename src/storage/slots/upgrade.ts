@@ -44,7 +44,7 @@ export function stageOf(record: ClusterRecord): Stage {
 export function atStage(record: ClusterRecord, stage: Stage): ClusterRecord {
   const format = Math.max(record.format, STAGES[stage].format);
   const finalFormat = Math.max(finalFormatOf(record), STAGES[stage].finalFormat);
-  return { ...record, format, ...(finalFormat > 0 && { final: true, finalFormat }) };
+  return { ...record, format, ...(finalFormat > 0 && { finalFormat }) };
 }
 
 /** `outdated` is any release before the previous one. */

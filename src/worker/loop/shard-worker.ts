@@ -138,7 +138,7 @@ export class ShardWorker {
     this.trail = hasTrail ? new TrailWriter(trailsRenewals) : undefined;
     this.undecided = new UndecidedOps(host.buffers);
     this.jobRoom = new ShardJobRoom(host, this);
-    this.attached = new AttachedClients(host, new Round(this.trail, host.upgrade), this.jobRoom);
+    this.attached = new AttachedClients(host, new Round(this.trail), this.jobRoom);
     this.roundTrips = new RoundTrips(this, host, this.freezer);
     this.intake = new OpIntake(this, host);
     this.jobs = new JobUpkeep(this, host);

@@ -46,7 +46,7 @@ interface Shard extends ShardWith<'index' | 'report' | 'serve' | 'loseTerm'> {
   proceed(now: number): void;
 }
 
-interface Host extends WorkerWith<'clock' | 'counters' | 'upgrade'> {
+interface Host extends WorkerWith<'clock' | 'counters'> {
   readonly delivery: Delivery;
   readonly budget: Pick<BackgroundBudget, 'spend'>;
   readonly slots: Pick<SlotRegistry, 'forget'>;
@@ -129,7 +129,7 @@ export class RoundTrips implements PipelineOwner<SentRound> {
     this.trail = trail;
     this.stallMs = shard.limits.stallMs;
     this.spacing = new RoundSpacing(host.clock, () => this.sendIfDue());
-    this.spare = [new Round(trail, host.upgrade), new Round(trail, host.upgrade)];
+    this.spare = [new Round(trail), new Round(trail)];
     this.open = attached.notifications.round;
   }
 
@@ -321,7 +321,7 @@ export class RoundTrips implements PipelineOwner<SentRound> {
     const sentAt = this.host.clock.now();
     this.spacing.sentAt = sentAt;
     this.attached.writeWatchStates(round, sentAt);
-    this.open = this.spare.pop() ?? new Round(this.trail, this.host.upgrade);
+    this.open = this.spare.pop() ?? new Round(this.trail);
     this.open.limitEntry(this.entryBytesMax);
     this.attached.notifications.round = this.open;
     const hasChanges = this.hasChanges(checkpoints);

@@ -29,11 +29,6 @@ async function clientsOf(program: string, url: string): Promise<Holdfast[]> {
   ]);
 }
 
-/** Each process has its own prefix for request ids. */
-async function processAt(url: string): Promise<string> {
-  return (await fetch(`${url}/healthz`)).headers.get('x-request-id')!.replace(/-\w+$/, '');
-}
-
 describe.skipIf(etcdMissing || haproxyMissing || releaseMissing)('the previous release', () => {
   const folder = useFolder();
 
@@ -55,12 +50,7 @@ describe.skipIf(etcdMissing || haproxyMissing || releaseMissing)('the previous r
     const binary = await provideProgram('haproxy');
     const haproxy = await Haproxy.start({ binary, folder, port, backends });
     onTestFinished(() => haproxy.stop());
-    // The balancer alternates while it has no other connections, so the first client begins once with each.
-    for (const last of backends) {
-      const wanted = await processAt(last.url);
-      await until(async () => (await processAt(haproxy.url)) === wanted);
-      await passLockAround(await clientsOf(program, haproxy.url));
-    }
+    await passLockAround(await clientsOf(program, haproxy.url));
   });
 });
 
@@ -68,12 +58,7 @@ async function passLockAround(clients: readonly Holdfast[]): Promise<void> {
   try {
     let lock = await clients[0].acquire('job', { ttlMs: 600_000 });
     for (const client of clients) {
-      // Only this version takes an owner in an adopt. Each of the two adopts begins with another version.
-      for (let i = 0; i < 2; i++) {
-        await client.get('job');
-        lock = await client.adopt(lock.detach());
-        await client.get('job');
-      }
+      lock = await client.adopt(lock.detach());
       const waiting = client.acquire('job', { ttlMs: 600_000, waitMs: 120_000 });
       await until(async () => (await client.get('job')).queueLength === 1);
       expect((await client.list()).locks).toMatchObject([{ name: 'job' }]);

@@ -8,9 +8,7 @@ import { useFolder } from '../../folder.ts';
 import { releaseMissing } from '../../servers/missing/release.ts';
 
 /** The beginnings of names that this version has removed on purpose. Each needs an upgrade step in the changelog. */
-const REMOVED: readonly string[] = ['parameters', 'get', 'put', 'delete'].map(
-  (part) => `${part} /v1/sessions/{id}`,
-);
+const REMOVED: readonly string[] = [];
 
 interface Version {
   readonly program: string;

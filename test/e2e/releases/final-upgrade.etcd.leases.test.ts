@@ -53,7 +53,7 @@ describe.skipIf(etcdMissing || releaseMissing)('the upgrade', () => {
   async function expectPreviousRejected(): Promise<void> {
     const late = await stage.spawn(previous);
     expect((await late.ended).code).toBe(78);
-    expect(late.output).toContain('has format 5');
+    expect(late.output).toContain('has format 6');
   }
 
   it('of a data folder is final before the first request, unless --allow-rollback is set', async () => {
@@ -80,7 +80,7 @@ describe.skipIf(etcdMissing || releaseMissing)('the upgrade', () => {
     await (await stage.start(reversible)).kill();
     const store = openEmbeddedStore({ name: 's0', folder: join(stage.folder, 'data', 's0') });
     const cluster = await store.get(CLUSTER_KEY).finally(() => store.close());
-    expect(decodeClusterRecord(cluster!.value)).toMatchObject({ format: 4, final: true });
+    expect(decodeClusterRecord(cluster!.value)).toMatchObject({ format: 5, finalFormat: 5 });
     expect(await upgradeOf(await stage.start(previous))).toEqual({ final: true });
     expect((await listed(stage.http)).map(nameOf)).toEqual(before.map(nameOf));
   });
@@ -91,8 +91,8 @@ describe.skipIf(etcdMissing || releaseMissing)('the upgrade', () => {
     const { lockToken } = (await stage.http.acquire('kept', { ttlMs: 600_000 })).body;
     const early = await stage.spawn(current);
     expect((await early.ended).code).toBe(78);
-    expect(early.output).toContain('The upgrade to 0.12.0 is not final');
-    expect(await diagnosis('--shards', 'shards.yaml')).toEqual(matching(/^fail .*0.12.0 is not final/));
+    expect(early.output).toContain('The upgrade to 0.13.0 is not final');
+    expect(await diagnosis('--shards', 'shards.yaml')).toEqual(matching(/^fail .*0.13.0 is not final/));
     await heldUpBy(old, '--allow-rollback');
     await old.stop();
     await heldUpBy(await stage.start(reversible), '--allow-rollback');
@@ -133,16 +133,16 @@ describe.skipIf(etcdMissing || releaseMissing)('the upgrade', () => {
     const old = await stage.start(previous);
     const { lockToken } = (await stage.http.acquire('kept', { ttlMs: 600_000 })).body;
     const upgraded = await stage.start(current);
-    await heldUpBy(upgraded, `process 127.0.0.1:${old.port} (0.12.0)`);
+    await heldUpBy(upgraded, `process 127.0.0.1:${old.port} (0.13.0)`);
     const gateway = await stage.start({ program: previous.program, args: ['--role', 'gateway'] });
     const holding = await stage.start({ args: ['--role', 'gateway', '--allow-rollback'] });
     await heldUpBy(upgraded, `--allow-rollback is set on gateway 127.0.0.1:${holding.port}`);
     expect(await diagnosis('--shards', 'shards.yaml')).toEqual(
-      matching(/^warn .*rollback to 0.12.0 is possible: --allow-rollback/),
+      matching(/^warn .*rollback to 0.13.0 is possible: --allow-rollback/),
     );
     old.signal('SIGSTOP');
     await holding.stop();
-    await heldUpBy(upgraded, `still runs: gateway 127.0.0.1:${gateway.port} (0.12.0)`);
+    await heldUpBy(upgraded, `still runs: gateway 127.0.0.1:${gateway.port} (0.13.0)`);
     const follower = await stage.start({ args: ['--role', 'gateway'] });
     await gateway.stop();
 
@@ -150,7 +150,7 @@ describe.skipIf(etcdMissing || releaseMissing)('the upgrade', () => {
       await until(async () => expect(await upgradeOf(server)).toEqual({ final: true }));
     const printed = old.output.length;
     old.signal('SIGCONT');
-    await until(() => !old.isRunning || old.output.slice(printed).includes('"upgraded'));
+    await until(() => !old.isRunning || old.output.slice(printed).includes('a newer release has closed'));
     await expectPreviousRejected();
     expect(old.output.slice(printed)).not.toContain('term begun');
     expect((await stage.http.call('GET', '/v1/cluster')).body.processes).toHaveLength(1);

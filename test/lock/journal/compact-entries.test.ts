@@ -6,23 +6,21 @@ import {
   EFFECT_BYTES_MAX,
   EffectKind,
   EffectWriter,
-  ENTRY_VERSION,
   readEffects,
 } from '../../../src/lock/journal/effects.ts';
 import { YoungClaims } from '../../../src/lock/journal/young-claims.ts';
 import { Slot } from '../../../src/lock/slot.ts';
 import { EndReason } from '../../../src/lock/table/row-kinds.ts';
-import { UpgradeGate } from '../../../src/platform/upgrade-gate.ts';
 import { history, richHistory, runStep } from '../reference/histories.ts';
 import { ENDED_KEEP_MS, SLOT, SlotRig } from '../slot-rig.ts';
 import { durableState } from '../slot-state.ts';
 import { NOW, replay } from './checkpoint-rig.ts';
 import { claim, claimed, readAll, write } from './effect-rig.ts';
+import { FirstVersionWriter } from './first-version-writer.ts';
 
 const FLOOR = 1_800_000_000_000_000;
 
-const newWriter = (gate = UpgradeGate.opened()): EffectWriter =>
-  new EffectWriter(40 * EFFECT_BYTES_MAX, 0, undefined, gate);
+const newWriter = (Writer = EffectWriter): EffectWriter => new Writer(40 * EFFECT_BYTES_MAX, 0);
 const entryOf = ({ bytes, at }: EffectWriter): Uint8Array => bytes.slice(0, at);
 
 function copiedOut(entries: readonly Uint8Array[]): Uint8Array[] {
@@ -53,7 +51,7 @@ describe('a compact entry', () => {
   it('is read as it was written, also after its effects were copied out among those of version 1', async () => {
     const effects = fc.array(fc.oneof(claim, similar, similar), { maxLength: 12 });
     const property = fc.property(fc.array(fc.tuple(effects, fc.nat(3)), { maxLength: 4 }), (parts) => {
-      const [full, compact] = [newWriter(new UpgradeGate()), newWriter()];
+      const [full, compact] = [newWriter(FirstVersionWriter), newWriter()];
       const entries: Uint8Array[] = [];
       const wanted = parts.flatMap(([made, which]) => {
         const writer = which === 0 ? full : compact;
@@ -66,23 +64,6 @@ describe('a compact entry', () => {
       expect(copiedOut(entries).flatMap((entry) => readAll(entry))).toEqual(wanted);
     });
     await fc.assert(property, { numRuns: 200 });
-  });
-
-  it('is written only from the first entry that begins after the upgrade is final', () => {
-    const gate = new UpgradeGate();
-    const writer = new EffectWriter(EFFECT_BYTES_MAX, 16, undefined, gate);
-    const { slot, row } = claimed({ name: 'a', token: 'uuid:1', owner: 'me' }, FLOOR);
-    const version = (): number => {
-      writer.granted(slot, row);
-      writer.stamp(1);
-      expect(readAll(writer.bytes, writer.start, writer.at)).toMatchObject([{ number: FLOOR, owner: 'me' }]);
-      const stored = writer.bytes[writer.start];
-      writer.reset();
-      return stored;
-    };
-    const before = version();
-    gate.open();
-    expect([before, version(), version()]).toEqual([ENTRY_VERSION, ENTRY_VERSION, COMPACT_VERSION]);
   });
 
   it('takes 11 bytes for a grant, plus name and token, and 11 for its release, whatever its labels', () => {
@@ -100,26 +81,23 @@ describe('a compact entry', () => {
     expect(sizes.slice(1).flat()).toEqual([11, 11, 11, 11]);
   });
 
-  it('gives a successor and a standby the state of the owner, whenever the upgrade becomes final', async () => {
+  it('gives a successor and a standby the state of the owner, also after entries of version 1', async () => {
     const histories = fc.oneof(history, richHistory(true));
     const sizes = fc.tuple(fc.constantFrom(1, 2, 64), fc.constantFrom(150, 600, 20_000));
-    const property = fc.property(histories, fc.nat(10), sizes, (steps, finalAt, [cells, halfBytes]) => {
-      const gate = new UpgradeGate();
-      const [full, mixed] = [undefined, gate].map((upgrade) => {
-        const rig = new SlotRig(undefined, undefined, undefined, upgrade);
+    const property = fc.property(histories, fc.nat(10), sizes, (steps, upgradeAt, [cells, halfBytes]) => {
+      const [full, compact] = [FirstVersionWriter, EffectWriter].map((Writer) => {
+        const rig = new SlotRig(undefined, undefined, undefined, Writer);
         rig.slot.awaitFloor(() => FLOOR);
-        for (const [i, step] of steps.entries()) {
-          if (i === finalAt) {
-            upgrade?.open();
-            rig.seal();
-          }
-          runStep(rig, step);
-        }
+        for (const step of steps.slice(0, upgradeAt)) runStep(rig, step);
         rig.seal();
-        return rig.entries;
+        const older = [...rig.entries];
+        for (const step of steps.slice(upgradeAt)) runStep(rig, step);
+        rig.seal();
+        return { older, newer: rig.entries.slice(older.length) };
       });
+      const mixed = [...full.older, ...compact.newer];
       const [expected, successor, standby] = [1, 2, 3].map(() => new Slot(SLOT, ENDED_KEEP_MS));
-      replay(expected, full);
+      replay(expected, [...full.older, ...full.newer]);
       replay(successor, copiedOut(mixed));
       const young = new YoungClaims(Object.assign([], { [SLOT]: standby }), cells, halfBytes);
       for (const entry of mixed) young.replay(entry, () => standby, NOW);

@@ -2,9 +2,15 @@ import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ByteReader, ByteWriter, JournalError } from '../../../src/lock/journal/codec.ts';
 import { describeEntry } from '../../../src/lock/journal/dump.ts';
-import { EFFECT_BYTES_MAX, EffectWriter, ENTRY_VERSION } from '../../../src/lock/journal/effects.ts';
+import {
+  COMPACT_VERSION,
+  EFFECT_BYTES_MAX,
+  EffectWriter,
+  ENTRY_VERSION,
+} from '../../../src/lock/journal/effects.ts';
 import { EndReason } from '../../../src/lock/table/row-kinds.ts';
 import { claim, claimed, readAll, write } from './effect-rig.ts';
+import { FirstVersionWriter } from './first-version-writer.ts';
 
 describe('an entry', () => {
   it('is read as it was written', async () => {
@@ -21,24 +27,14 @@ describe('an entry', () => {
 
   it('without effects contains only its version', () => {
     const writer = new EffectWriter(10_000, 32);
-    expect([...writer.bytes.subarray(32, writer.at)]).toEqual([ENTRY_VERSION]);
+    expect([...writer.bytes.subarray(32, writer.at)]).toEqual([COMPACT_VERSION]);
     expect(readAll(writer.bytes, 32, writer.at)).toEqual([]);
   });
 
-  it('is small: 14 bytes for a grant with a UUID, plus name and token, and 11 for its release', () => {
-    const { slot, row } = claimed({ name: 'order-12345', token: 'uuid:1', ttlMs: 30_000 }, 100_000, 4_095);
-    const writer = new EffectWriter(10_000, 0);
-    writer.granted(slot, row);
-    const granted = writer.at - 1;
-    slot.counter = 100_003;
-    writer.ended(slot, row, EndReason.released);
-    expect([granted - 11 - 16, writer.at - 1 - granted]).toEqual([14, 11]);
-  });
-
-  it('has these bytes (docs/internals/journal.md shows them)', () => {
+  it('has these bytes in version 1 (docs/internals/journal.md shows them)', () => {
     const words = { name: 'order-1', token: 'uuid:ABCDEFGHIJKLMNOP', ttlMs: 30_000, owner: 'me' };
     const { slot, row } = claimed(words, 300, 18, 0x1234_5678);
-    const writer = new EffectWriter(10_000, 0);
+    const writer = new FirstVersionWriter(10_000, 0);
     writer.granted(slot, row);
     slot.claims.setTtlMs(row, 60_000);
     slot.counter = 301;
@@ -185,7 +181,7 @@ describe('a malformed entry', () => {
       owner: one.owner.slice(0, 9),
       metadata: one.metadata.slice(0, 9),
     }));
-    const writer = new EffectWriter(60 * EFFECT_BYTES_MAX, 0);
+    const writer = new FirstVersionWriter(60 * EFFECT_BYTES_MAX, 0);
     const ends = [1];
     for (const one of made) {
       write(writer, one);

@@ -26,6 +26,7 @@ import {
   readJournalEntry,
 } from './documented-reader.ts';
 import { claimed } from './effect-rig.ts';
+import { FirstVersionWriter } from './first-version-writer.ts';
 import { history, richHistory, runStep } from '../reference/histories.ts';
 import { SLOT, SlotRig } from '../slot-rig.ts';
 import { rowsOf } from '../slot-state.ts';
@@ -198,7 +199,7 @@ describe('docs/internals/journal.md', () => {
   });
 
   it('has examples that match what Holdfast writes', () => {
-    const rig = new SlotRig();
+    const rig = new SlotRig(undefined, undefined, undefined, FirstVersionWriter);
     const [a, b] = [
       { kind: 'acquire', name: 'a', ttlMs: 30_000 } as const,
       { kind: 'acquire', name: 'b' } as const,
@@ -222,7 +223,7 @@ describe('docs/internals/journal.md', () => {
   });
 
   it('has an example of a compact entry that matches what Holdfast writes', () => {
-    const writer = new EffectWriter(10_000, 0, undefined, { isFinal: true });
+    const writer = new EffectWriter(10_000, 0);
     const labels = { ttlMs: 30_000, owner: 'me' };
     const a = claimed({ name: 'a', token: 'uuid:ABCDEFGHIJKLMNOP', ...labels }, 18e14, 18, 0x1234_5678);
     const b = claimed({ name: 'b', token: 'uuid:QRSTUVWXYZabcdef', ...labels }, 18e14 + 5, 19, 0x1334_5678);
@@ -240,9 +241,10 @@ describe('docs/internals/journal.md', () => {
 
   it('is enough to read every entry and checkpoint', async () => {
     const histories = fc.oneof(history, richHistory(false), richHistory(false));
+    const writers = fc.constantFrom(EffectWriter, FirstVersionWriter);
     await fc.assert(
-      fc.property(histories, fc.boolean(), fc.boolean(), (steps, handedOver, isFinal) => {
-        const rig = new SlotRig(undefined, undefined, undefined, { isFinal });
+      fc.property(histories, fc.boolean(), writers, (steps, handedOver, Writer) => {
+        const rig = new SlotRig(undefined, undefined, undefined, Writer);
         for (const step of steps) runStep(rig, step);
         rig.seal();
         for (const entry of rig.entries) {

@@ -10,6 +10,7 @@ import { history, runStep } from '../reference/histories.ts';
 import { ENDED_KEEP_MS, SLOT, SlotRig } from '../slot-rig.ts';
 import { claimsOf, durableState } from '../slot-state.ts';
 import { NOW, playAndRestore, replay } from './checkpoint-rig.ts';
+import { FirstVersionWriter } from './first-version-writer.ts';
 
 /**
  * Remembers all tokens, because a replay may remember them longer than the owner
@@ -131,7 +132,8 @@ describe('rearm', () => {
 
 it('effects copied out of entries restore the same state, however the list splits them', async () => {
   const property = fc.property(history, fc.integer({ min: 1, max: 60 }), (steps, times) => {
-    const rig = new SlotRig(1_000, new Slot(SLOT, KEEP_ALL_MS));
+    // Only effects of this version keep their bytes. compact-entries.test.ts copies the others.
+    const rig = new SlotRig(1_000, new Slot(SLOT, KEEP_ALL_MS), undefined, FirstVersionWriter);
     for (const step of steps) runStep(rig, step);
     rig.seal();
     const list = new EffectList();

@@ -1,8 +1,7 @@
 /** The size of commits, checkpoints that span several of them, and commits that can never succeed. */
 import { describe, expect, it, vi } from 'vitest';
-import { COMPACT_VERSION, EFFECT_BYTES_MAX, ENTRY_VERSION } from '../../../src/lock/journal/effects.ts';
+import { EFFECT_BYTES_MAX } from '../../../src/lock/journal/effects.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
-import { UpgradeGate } from '../../../src/platform/upgrade-gate.ts';
 import { encodeCommit } from '../../../src/storage/etcd/grpc/messages.ts';
 import { type Commit, CommitTooLarge, ShardError } from '../../../src/storage/store.ts';
 import { acquire, allSlots, type RigWorker, setLimits, type SlotOp, SOON_MS, WorkerRig } from '../rig.ts';
@@ -42,28 +41,6 @@ function errorsOf(worker: RigWorker): unknown[] {
 }
 
 describe('the size of a commit', () => {
-  it('shrinks to compact entries when the upgrade becomes final, and not before', async () => {
-    const rig = await WorkerRig.begin();
-    rig.upgrade = new UpgradeGate();
-    const a = rig.start('a');
-    await rig.run(SOON_MS);
-    const versions: number[] = [];
-    intercept(a, ({ buffer, entryAt }) => void versions.push(buffer[entryAt]));
-    const commitSome = async (prefix: string): Promise<Set<number>> => {
-      for (let i = 0; i < 6; i++) {
-        a.send(largeAcquires(2, [0, 1], `${prefix}${i}`));
-        await rig.run(50);
-      }
-      return new Set(versions.splice(0));
-    };
-    expect(await commitSome('before')).toEqual(new Set([ENTRY_VERSION]));
-    rig.upgrade.open();
-    // Each round that is waiting to be filled has begun its entry already.
-    await commitSome('meanwhile');
-    expect(await commitSome('after')).toEqual(new Set([COMPACT_VERSION]));
-    rig.check();
-  });
-
   it('leaves space for the parts that cannot wait', () => {
     const entries = Math.max(LIMITS.entryBytesMax, LIMITS.auditedEntryBytesMax + LIMITS.trailEntryBytesMax);
     const state = Math.max(LIMITS.checkpointChunkBytes, LIMITS.arrivedBytesMax);

@@ -180,10 +180,7 @@ class Connection:
             request["waitMs"] = math.ceil(min(wait, limits.WAIT_MAX) * 1000)
         if wait > limits.CONTINUE_AFTER:
             call.resend_at = call.sent_at + limits.CONTINUE_AFTER
-        if not self._link.is_current:
-            # 0.12.0 knows neither field. It gets no default owner, which an adopted lock would keep there.
-            request.pop("owner" if call.op == "adopt" else "standby", None)
-        elif call.op == "session.open" or (call.op in ("acquire", "adopt") and "sessionId" not in request):
+        if call.op == "session.open" or (call.op in ("acquire", "adopt") and "sessionId" not in request):
             request.setdefault("owner", self._default_owner)
         self._link.send(request)
         if self._flow_control.count(call):

@@ -110,7 +110,7 @@ def ttl_pending(name: str, pending_ms: float) -> HoldfastError:
 
 
 def too_old(url: str) -> HoldfastError:
-    error = HoldfastError(f"The server is too old for this client: upgrade {url} to 0.12.0 or later")
+    error = HoldfastError(f"The server is too old for this client: upgrade {url} to 0.13.0 or later")
     error.code = "server_too_old"
     return error
 

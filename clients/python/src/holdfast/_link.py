@@ -32,7 +32,7 @@ PING: Message = {"id": 0, "op": "ping"}
 _encode = json.JSONEncoder(separators=(",", ":"), check_circular=False).encode
 _decode = json.JSONDecoder().raw_decode
 # Every server accepts the last one, so its first response can show that it is too old.
-_PROTOCOLS = [Subprotocol(f"holdfast.{version}.json") for version in ("v1.4", "v1.3", "v1")]
+_PROTOCOLS = [Subprotocol(f"holdfast.{version}.json") for version in ("v1.4", "v1")]
 
 
 class Link:
@@ -44,8 +44,6 @@ class Link:
     load: int
     region: str | None
     opened_at: float
-    # Whether the server is newer than 0.12.0.
-    is_current: bool
 
     def __init__(self, runtime: Runtime, url: str, address: Address, socket: Socket) -> None:
         self.url = url
@@ -83,7 +81,7 @@ class Link:
             if "restore" not in response:
                 raise error_of(response) if "code" in response else too_old(url)
             link.cluster, link.is_embedded = response["cluster"], response["storage"] == "embedded"
-            link.restore, link.is_current = response["restore"], protocol.subprotocol == _PROTOCOLS[0]
+            link.restore = response["restore"]
             link.load, link.region, link.opened_at = response["load"], response.get("region"), now()
         except InvalidStatus as error:
             raise problem_of(url, error.response.status_code, error.response.body) from None

@@ -44,7 +44,6 @@ export function joinPlace(session: SessionContext, slot: number, done: Done): vo
 
 function fill({ name, receivedAt }: SessionContext, kind: number): void {
   name.atHome(op, kind, receivedAt);
-  op.set(KindFlag.knowsWide);
 }
 
 /** Reads a successful response, and records whether this process's acquires may skip the join. */

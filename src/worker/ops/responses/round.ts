@@ -13,7 +13,6 @@ import { TIME_BYTES } from '../../../lock/journal/shared-values.ts';
 import type { TrailWriter } from '../../../lock/journal/trail-writer.ts';
 import type { SessionDeadline } from '../../../lock/session-state/session-deadlines.ts';
 import type { Kind, Op } from '../../../platform/op.ts';
-import type { UpgradeGate } from '../../../platform/upgrade-gate.ts';
 import { ResponseBytes } from '../../../protocol/binary/response.ts';
 import { widen } from '../../../protocol/bytes.ts';
 import { COMMIT_HEADROOM } from '../../../storage/store.ts';
@@ -123,9 +122,9 @@ export class Round {
   private entryBytesMax: number;
 
   /** @param trail also receives the effects; undefined: there is no audit trail */
-  constructor(trail?: TrailWriter, upgrade?: UpgradeGate) {
+  constructor(trail?: TrailWriter) {
     this.entryBytesMax = Math.min(LIMITS.entryBytesMax, trail ? LIMITS.auditedEntryBytesMax : Infinity);
-    this.effects = new EffectWriter(HEADROOM + this.entryBytesMax, HEADROOM, trail, upgrade);
+    this.effects = new EffectWriter(HEADROOM + this.entryBytesMax, HEADROOM, trail);
   }
 
   /** From now on the round accepts no op that could make its entry larger than this. */

@@ -215,7 +215,7 @@ final class Connection implements Dialer.Listener {
       open.resendAt(call, now() + settings.continueAfterMs());
     }
     Map<String, Object> request = call.toRequest(waitMs);
-    link.fitToServer(call.op, request);
+    link.addDefaultOwner(call.op, request);
     link.send(request);
   }
 

@@ -92,7 +92,7 @@ public class HoldfastException extends RuntimeException implements Cloneable {
 
   static HoldfastException serverTooOld(Endpoint endpoint) {
     String message =
-        "The server is too old for this client: upgrade " + endpoint + " to 0.12.0 or later";
+        "The server is too old for this client: upgrade " + endpoint + " to 0.13.0 or later";
     return new HoldfastException("server_too_old", message, false, null);
   }
 

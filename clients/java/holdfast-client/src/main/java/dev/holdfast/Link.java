@@ -30,7 +30,7 @@ final class Link {
   static final String PROTOCOL = "holdfast.v1.4.json";
 
   /** Every server accepts the last one, so its first response can show that it is too old. */
-  private static final String OFFERED = PROTOCOL + ", holdfast.v1.3.json, holdfast.v1.json";
+  private static final String OFFERED = PROTOCOL + ", holdfast.v1.json";
 
   final Endpoint endpoint;
   final InetAddress address;
@@ -45,9 +45,6 @@ final class Link {
   private List<Map<String, Object>> unsent = new ArrayList<>();
   private WebSocket socket;
   private String defaultOwner;
-
-  /** Whether the server is newer than 0.12.0. */
-  private boolean isCurrent;
 
   long openedAt;
   ClusterReport cluster;
@@ -70,7 +67,6 @@ final class Link {
     if (response.status() != 101) {
       throw Message.rejectionOf(endpoint, response);
     }
-    isCurrent = response.header("sec-websocket-protocol").equals(PROTOCOL);
     socket = new WebSocket(response.in(), stream.getOutputStream());
     socket.write(Json.write(List.of(PING)));
     Message greeting =
@@ -102,17 +98,9 @@ final class Link {
     repeat("writer", broken, this::write);
   }
 
-  /**
-   * Adds the default owner, or removes what a server of 0.12.0 would reject. That server gets no
-   * default owner either, because it would keep it when another process adopts the lock.
-   */
-  void fitToServer(String op, Map<String, Object> request) {
-    if (!isCurrent) {
-      request.remove("standby");
-      if (op.equals("adopt")) {
-        request.remove("owner");
-      }
-    } else if (op.equals("acquire")
+  /** A session's locks leave the owner to their session. */
+  void addDefaultOwner(String op, Map<String, Object> request) {
+    if (op.equals("acquire")
         ? !request.containsKey("sessionId")
         : op.equals("adopt") || op.equals("session.open")) {
       request.putIfAbsent("owner", defaultOwner);
