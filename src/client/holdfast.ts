@@ -35,6 +35,7 @@ import {
 } from './options.ts';
 import { Session, type SessionOptions } from './locks/session.ts';
 import { makeToken } from './locks/tokens.ts';
+import { processOwner } from './process-owner.ts';
 import type { Tracer } from './tracing.ts';
 import { watch } from './watch.ts';
 import {
@@ -92,8 +93,8 @@ export interface HoldfastOptions {
    */
   readonly place?: string | undefined;
   /**
-   * A human-readable label for all locks of this client, at most 256 bytes. The default names this process, as in
-   * `orders@web-2:4711`. An empty one turns that off.
+   * A human-readable label for all locks of this client, at most 256 bytes. The default is `HOLDFAST_OWNER`, or
+   * names this process, as in `orders@web-2:4711`. An empty one turns that off.
    */
   readonly owner?: string | undefined;
   /** The TTL of locks that set none: 1,000–86,400,000 ms. Default 30,000. */
@@ -182,6 +183,8 @@ export class Holdfast extends Locks implements AsyncDisposable {
     };
     const keeper = new Keeper(host, settings, timeoutMs, place);
     const owner = ownerOf(options.owner);
+    // An invalid HOLDFAST_OWNER fails here, and not while a request is sent.
+    processOwner();
     const defaults: LockDefaults = {
       params: owner === undefined ? PLAIN_PARAMS : { ...PLAIN_PARAMS, owner },
       ttlMs: ttlOf(options.ttlMs) ?? TTL_MS,

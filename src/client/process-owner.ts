@@ -1,4 +1,6 @@
 /** The default owner, such as `orders@web-2:4711`. */
+import { badRequest } from './errors.ts';
+import { OWNER_CHARACTERS_MAX } from './limits.ts';
 import { ENCODER } from './protocol/utf8.ts';
 import { isNode } from './runtime.ts';
 
@@ -13,19 +15,28 @@ export interface Label {
 
 let label: Label | undefined;
 
-/** Empty where there is no host name, as in a browser. */
+/** Empty where there is no host name, as in a browser. Throws if `HOLDFAST_OWNER` is invalid. */
 export function processOwner(): Label {
   if (label) return label;
   const text = isNode ? ownerInNode(globalThis.process) : '';
-  return (label = { text, bytes: ENCODER.encode(text) });
+  const bytes = ENCODER.encode(text);
+  if (bytes.length > OWNER_CHARACTERS_MAX || /\p{Cc}/u.test(text))
+    throw badRequest(
+      `HOLDFAST_OWNER must have at most ${OWNER_CHARACTERS_MAX} bytes, without control characters`,
+    );
+  return (label = { text, bytes });
 }
 
-function ownerInNode(node: NodeJS.Process): string {
+/** @param program replaces the name of the script */
+export function ownerInNode(node: NodeJS.Process, program?: string): string {
   try {
+    const { HOLDFAST_OWNER, OTEL_SERVICE_NAME } = node.env;
+    if (HOLDFAST_OWNER) return HOLDFAST_OWNER;
+    const name = OTEL_SERVICE_NAME || (program ?? programOf(node));
     // Unlike an import, this stays out of the way of bundlers for browsers.
-    return labelOf(programOf(node), node.getBuiltinModule('node:os').hostname(), node.pid);
+    return labelOf(name, node.getBuiltinModule('node:os').hostname(), node.pid);
   } catch {
-    // A sandbox denies the host name, or the runtime only resembles Node.
+    // A sandbox denies the environment or the host name, or the runtime only resembles Node.
     return '';
   }
 }

@@ -1,7 +1,5 @@
 """The default owner, such as "orders@web-2:4711"."""
 
-from __future__ import annotations
-
 import os
 import re
 import socket
@@ -9,11 +7,17 @@ import sys
 from pathlib import PurePath
 
 from . import _limits as limits
+from ._errors import BadRequestError
+from ._options import string_of
 
 
 def process_owner() -> str:
     """Empty without a host name. A child process must call it again."""
-    return owner_of(_program(), socket.gethostname(), os.getpid())
+    if given := os.environ.get("HOLDFAST_OWNER"):
+        if re.search("[\x00-\x1f\x7f-\x9f]", given):
+            raise BadRequestError("HOLDFAST_OWNER must not have control characters")
+        return string_of("HOLDFAST_OWNER", given, limits.OWNER_BYTES_MAX)
+    return owner_of(os.environ.get("OTEL_SERVICE_NAME") or _program(), socket.gethostname(), os.getpid())
 
 
 def owner_of(program: str, host: str, pid: int) -> str:

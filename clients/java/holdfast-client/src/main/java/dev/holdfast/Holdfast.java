@@ -286,7 +286,8 @@ public final class Holdfast implements AutoCloseable {
 
     /**
      * Sets the default of {@link LockRequest#owner}, and the owner of sessions and leases. By
-     * default it names this process, as in "orders@web-2:4711". An empty label turns that off.
+     * default it is HOLDFAST_OWNER, or names this process, as in "orders@web-2:4711". An empty
+     * label turns that off.
      */
     public Builder owner(String label) {
       owner = Checks.owner(label);
@@ -306,6 +307,8 @@ public final class Holdfast implements AutoCloseable {
     /** See {@link Holdfast#connect}. */
     public Holdfast connect() {
       requireJson();
+      // An invalid value fails here, and not on the client's threads.
+      ProcessOwner.fromEnvironment();
       return new Holdfast(
           new Settings(
               endpoints, credentials, tls, timeoutMs, ttlMs, owner, clusterId, continueAfterMs));

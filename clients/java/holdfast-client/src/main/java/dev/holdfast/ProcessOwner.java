@@ -18,11 +18,32 @@ final class ProcessOwner {
   /** Empty without a host name. The first call may block, so the event loop must not make it. */
   static synchronized String get() {
     if (label == null) {
-      String command = System.getProperty("sun.java.command", "java");
-      String program = programOf(command, System.getProperty("java.class.path", ""));
-      label = of(program, hostName(), ProcessHandle.current().pid());
+      String given = fromEnvironment();
+      label = given.isEmpty() ? of(program(), hostName(), ProcessHandle.current().pid()) : given;
     }
     return label;
+  }
+
+  /** Returns the value of HOLDFAST_OWNER, which may be empty. Throws if it is invalid. */
+  static String fromEnvironment() {
+    String given = variable("HOLDFAST_OWNER");
+    if (given.chars().anyMatch(Character::isISOControl)) {
+      throw HoldfastException.badRequest("HOLDFAST_OWNER must not have control characters");
+    }
+    return Checks.string("HOLDFAST_OWNER", given, Limits.LABEL_BYTES_MAX);
+  }
+
+  private static String program() {
+    String service = variable("OTEL_SERVICE_NAME");
+    if (!service.isEmpty()) {
+      return service;
+    }
+    String command = System.getProperty("sun.java.command", "java");
+    return programOf(command, System.getProperty("java.class.path", ""));
+  }
+
+  private static String variable(String name) {
+    return System.getenv().getOrDefault(name, "");
   }
 
   /** Follows "The default owner" in docs/internals/clients.md. */
