@@ -118,7 +118,7 @@ func (a *acquiring) start(pause time.Duration) {
 	}
 	a.unpark()
 	switch queue := a.client.queues[a.Name]; {
-	case a.client.conn.isClosing:
+	case a.client.conn.isClosing || (a.client.finishClosing != nil && a.standsBy()):
 		a.end(closedError())
 	case a.hasSessionEnded():
 		a.end(sessionEnded())

@@ -21,7 +21,6 @@ import (
 	"maps"
 	"net"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -29,9 +28,8 @@ import (
 // Client talks to one Holdfast service over one WebSocket. It is safe for concurrent use.
 type Client struct {
 	conn         *connection
-	closing      context.Context // ends when Close is called
+	closing      context.Context // ends when Close begins, after any running firings
 	beginClosing context.CancelFunc
-	closeOnce    sync.Once
 
 	// These are guarded by conn.mu.
 	held          map[string]*Lock // what renews itself, by lock token or session id
@@ -41,8 +39,11 @@ type Client struct {
 	subscriptions map[string]*subscription // by name
 	queues        map[string]*longQueue    // by name
 	newSessions   newSessions
-	lastOrder     time.Duration // of an acquire
-	finishing     int           // open calls that record finished work, for which a closed client stays connected
+	lastOrder     time.Duration  // of an acquire
+	finishing     int            // open calls that record finished work, for which a closed client stays connected
+	firings       map[*Lock]bool // the running ones
+	closeParams   closeParams    // of the first Close
+	finishClosing func()         // nil until the first Close; it runs once, without the mutex
 }
 
 // New returns a client for the service at url, which may list several URLs, separated by commas. It
@@ -58,7 +59,7 @@ func New(url string, options ...Option) (*Client, error) {
 			return nil, err
 		}
 	}
-	c := &Client{held: map[string]*Lock{}, bound: map[string]*Lock{}}
+	c := &Client{held: map[string]*Lock{}, bound: map[string]*Lock{}, firings: map[*Lock]bool{}}
 	c.subscriptions, c.queues = map[string]*subscription{}, map[string]*longQueue{}
 	c.expiries.readAt, c.renewals.readAt = time.Now(), time.Now()
 	c.closing, c.beginClosing = context.WithCancel(context.Background())

@@ -3,6 +3,7 @@ package holdfast
 import (
 	"log/slog"
 	"slices"
+	"sync"
 	"time"
 )
 
@@ -13,10 +14,11 @@ type closeParams struct {
 	grace       time.Duration
 	hasGrace    bool
 	leavesLocks bool
+	giveUpAt    time.Time
 }
 
-// Grace sets how long the holders of all locks and sessions have to stop their work and release: at
-// most 24 h.
+// Grace sets how long running firings have to finish, and then the holders of all locks and sessions to stop
+// their work and release: at most 24 h for both.
 func Grace(grace time.Duration) CloseOption {
 	return func(p *closeParams) { p.grace, p.hasGrace = grace, true }
 }
@@ -31,7 +33,9 @@ func LeaveLocks() CloseOption {
 // in use if its holder has ever called Context, Err or Remaining. Close waits up to 2 s for such holders
 // to release. It then releases the locks that are not in use, and returns within about half a second.
 //
-// A running firing of [Client.Once] is in use too, but its context is not cancelled, so that it can finish.
+// All that begins when the last running firing of [Client.Once] has ended. Until then, Close only ends
+// elections, leaderships and other calls of Once. If the 2 s end first, it returns, and the client finishes
+// closing after the firing.
 //
 // A lock that is still in use, and its session, are renewed until the holder releases it or the process
 // exits. Otherwise only a log handler or token function that blocks outlives Close. The error is always nil.
@@ -52,8 +56,60 @@ func (c *Client) Shutdown(options ...CloseOption) error {
 	if err := checkRange("Grace", p.grace, 0, graceMax); err != nil {
 		return err
 	}
-	c.closeOnce.Do(func() { c.shutDown(p) })
+	c.conn.mu.Lock()
+	if c.finishClosing == nil {
+		p.giveUpAt = time.Now().Add(p.grace)
+		c.closeParams, c.finishClosing = p, sync.OnceFunc(func() { c.shutDown(p) })
+		c.endElections()
+	}
+	hasFirings := c.awaitFirings()
+	c.conn.mu.Unlock()
+	if hasFirings {
+		c.conn.log.flush()
+	} else {
+		c.finishClosing()
+	}
 	return nil
+}
+
+// endElections ends leaderships, and the waits for one or for a firing. It needs the mutex.
+func (c *Client) endElections() {
+	for _, k := range c.conn.calls() {
+		if k.standsBy() {
+			c.conn.finish(k, nil, closedError())
+		}
+	}
+	for _, lock := range c.allHeld() {
+		if lock.isLeadership {
+			lock.signal("closed")
+		}
+	}
+}
+
+// standsBy reports whether this is the acquire of a leadership or a firing.
+func (k *call) standsBy() bool { return k.Standby || k.Firing != "" }
+
+// awaitFirings reports whether any outlast the grace period. It needs the mutex.
+func (c *Client) awaitFirings() bool {
+	if c.closeParams.leavesLocks {
+		return false
+	}
+	c.conn.poll(gracePoll, func() bool { return len(c.firings) == 0 || !time.Now().Before(c.closeParams.giveUpAt) })
+	if len(c.firings) > 0 {
+		c.conn.flush()
+	}
+	for lock := range c.firings {
+		const text = "the client has closed while a job is still running; if the process exits first, its firing can run again"
+		c.conn.log.add(slog.LevelWarn, text, "lock", lock.name)
+	}
+	return len(c.firings) > 0
+}
+
+// firingEnded lets a close go on, which may have returned already. It needs the mutex.
+func (c *Client) firingEnded(lock *Lock) {
+	if delete(c.firings, lock); len(c.firings) == 0 && c.finishClosing != nil {
+		go c.finishClosing()
+	}
 }
 
 func (c *Client) shutDown(p closeParams) {
@@ -62,17 +118,14 @@ func (c *Client) shutDown(p closeParams) {
 	c.conn.beginClosing()
 	held := c.allHeld()
 	for _, lock := range held {
-		if !lock.isFiring || p.leavesLocks {
-			lock.signal("closed")
-		}
+		lock.signal("closed")
 	}
 	awaited := slices.DeleteFunc(slices.Clone(held), func(l *Lock) bool { return !p.hasGrace && !l.isNeeded() })
-	giveUpAt := time.Now().Add(p.grace)
 	c.conn.poll(gracePoll, func() bool {
 		for len(awaited) > 0 && awaited[0].isStopped {
 			awaited = awaited[1:]
 		}
-		return (len(awaited) == 0 && c.finishing == 0) || !time.Now().Before(giveUpAt)
+		return (len(awaited) == 0 && c.finishing == 0) || !time.Now().Before(p.giveUpAt)
 	})
 	var sessions map[*Lock]bool
 	if p.leavesLocks {
@@ -81,12 +134,6 @@ func (c *Client) shutDown(p closeParams) {
 		}
 	} else {
 		sessions = releaseUnused(held)
-	}
-	for _, lock := range held {
-		if lock.isFiring && !lock.isStopped {
-			const text = "the client has closed while a job is still running; if the process exits first, its firing can run again"
-			c.conn.log.add(slog.LevelWarn, text, "lock", lock.name)
-		}
 	}
 	if len(c.held) == 0 && c.finishing == 0 {
 		c.conn.mu.Unlock()

@@ -21,8 +21,11 @@ type Lock struct {
 	renewUntil   time.Time // the end of MaxHold; zero: none
 	hasLockDelay bool
 	isFiring     bool
+	isLeadership bool
 	wasSentOnce  bool        // no copy of the acquire can still arrive
 	isInUse      atomic.Bool // the holder has checked for a loss, so Close does not release it
+	// The context of the call of Once. It is nil for other locks, and once the call has ended uncancelled.
+	callersContext atomic.Pointer[context.Context]
 
 	// These are guarded by the connection's mutex.
 	ttl            time.Duration
@@ -67,16 +70,31 @@ func (l *Lock) Context() context.Context {
 }
 
 // Remaining returns for how long the lock can be trusted without another renewal, or 0.
+// In [Client.Once] it is also 0 after a cancellation.
 func (l *Lock) Remaining() time.Duration {
 	l.isInUse.Store(true)
 	l.client.conn.mu.Lock()
-	defer l.client.conn.mu.Unlock()
-	return l.check(time.Now())
+	left := l.check(time.Now())
+	l.client.conn.mu.Unlock()
+	if l.cancellation() != nil {
+		return 0
+	}
+	return left
 }
 
 // Err returns nil if the lock can be trusted now. Otherwise the error is [ErrLockLost], with the reason.
+// After [Client.Once] was cancelled, the reason is "cancelled", and it wraps the error of that context.
 func (l *Lock) Err() error {
 	l.isInUse.Store(true)
+	l.client.conn.mu.Lock()
+	l.check(time.Now())
+	isLost := l.isLost()
+	l.client.conn.mu.Unlock()
+	if cause := l.cancellation(); cause != nil && !isLost {
+		err := lostError(l.name, "cancelled", nil)
+		err.cause = cause
+		return err
+	}
 	return l.err()
 }
 

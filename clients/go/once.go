@@ -28,8 +28,8 @@ func Keep(keep time.Duration) AcquireOption {
 // one name don't overlap.
 //
 // The context of work ends with ctx, and when the lock is lost. The work has then failed, even if it returns
-// nil. After ctx has ended, the lock stays held until work returns. To limit only the wait, use [Wait].
-// [Client.Close] lets work finish.
+// nil. After ctx has ended, [Lock.Err] says so too, but the lock stays held until work returns. To limit only
+// the wait, use [Wait]. [Client.Close] lets work finish, with its other locks and calls.
 //
 // If the success can't be recorded, the error has the code "not_recorded". Such a firing can run again, like
 // one whose process dies right after its work.
@@ -48,15 +48,34 @@ func (c *Client) Once(ctx context.Context, name, key string, work func(context.C
 	// If this release fails, it goes on in the background. After recordSuccess it does nothing.
 	defer lock.Release(ctx)
 	// The lock stays held after ctx has ended, so that the next caller does not start while this one stops.
+	lock.callersContext.Store(&ctx)
 	defer context.AfterFunc(ctx, func() { lock.cancel(context.Cause(ctx)) })()
+	defer func() {
+		if lock.cancellation() == nil {
+			lock.callersContext.Store(nil)
+		}
+	}()
 	if err := work(lock.Context(), lock); err != nil {
 		return true, lock.errorOfWork(err)
 	}
 	// If the lock is lost as well, recordSuccess reports that.
-	if err := ctx.Err(); err != nil && lock.err() == nil {
+	if err := lock.cancellation(); err != nil && lock.err() == nil {
 		return true, err
 	}
+	lock.callersContext.Store(nil)
 	return true, c.await(context.Background(), lock.recordSuccess, func() {})
+}
+
+// cancellation returns the error of the context that has cancelled the firing, or nil. That context is the
+// caller's code, so the mutex must not be held.
+func (l *Lock) cancellation() error {
+	ctx := l.callersContext.Load()
+	if ctx == nil || (*ctx).Err() == nil {
+		return nil
+	}
+	// The work may check before the context's callback has run.
+	l.cancel(context.Cause(*ctx))
+	return (*ctx).Err()
 }
 
 // errorOfWork adds the loss of the lock, which may be why the work has failed.

@@ -65,3 +65,36 @@ func TestWorkThatPanicsHasFailed(t *testing.T) {
 	}()
 	s.client().Once(background, "job", "monday", func(context.Context, *Lock) error { panic("broken") })
 }
+
+func TestAClientFinishesClosingAfterItsLastFiring(t *testing.T) {
+	t.Parallel()
+	client := newService(t).client()
+	var inner *Lock
+	_, err := client.Once(background, "job", "monday", func(ctx context.Context, _ *Lock) (err error) {
+		client.Shutdown(Grace(0))
+		_, nested := client.Once(ctx, "nested", "monday", nil)
+		is(t, nested, ErrClosed)
+		if inner, err = client.Acquire(ctx, "inner"); err != nil {
+			return err
+		}
+		return inner.Err()
+	})
+	is(t, err, nil)
+	<-inner.Context().Done()
+	is(t, inner.Release(background), ErrLockLost)
+}
+
+func TestACancellationReachesEveryCheckAtOnce(t *testing.T) {
+	t.Parallel()
+	ctx, cancel := context.WithCancel(background)
+	defer cancel()
+	_, err := newService(t).client().Once(ctx, "job", "monday", func(ctx context.Context, lock *Lock) error {
+		cancel()
+		is(t, ctx.Err(), context.Canceled)
+		equal(t, lock.Remaining(), 0)
+		is(t, lock.Renew(background), nil)
+		return lock.Err()
+	})
+	is(t, err, context.Canceled)
+	is(t, err, ErrLockLost)
+}

@@ -34,10 +34,14 @@ func (c *Client) keep(a *acquiring, m *message) *Lock {
 		session:      a.session,
 		grantedAt:    time.Now(),
 		isFiring:     a.Firing != "",
+		isLeadership: a.Standby,
 		hasLockDelay: a.LockDelayMs > 0,
 		wasSentOnce:  a.Op == "acquire" && a.sends == 1 && m.Status == 201 && a.session == nil,
 	}
-	l.isInUse.Store(l.isFiring)
+	if l.isFiring {
+		l.isInUse.Store(true)
+		c.firings[l] = true
+	}
 	l.ctx, l.cancel = context.WithCancelCause(a.ctx)
 	l.expiry.lock, l.nextRenewal.lock = l, l
 	if a.maxHold != nil {
@@ -153,6 +157,9 @@ func (l *Lock) end(reason string) {
 	}
 	if l.members != nil {
 		l.members.end("session_ended")
+	}
+	if l.isFiring {
+		l.client.firingEnded(l)
 	}
 }
 
