@@ -351,6 +351,11 @@ export class Held extends Remote {
     return this.send('remaining');
   }
 
+  /** Rejects if the client's `assertHeld` throws. */
+  assertHeld(): Promise<void> {
+    return this.send('assertHeld');
+  }
+
   /** Waits for the loss signal. Returns the reason. */
   lost(): Promise<string> {
     return this.send('lost');

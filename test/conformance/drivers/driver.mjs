@@ -102,9 +102,10 @@ const OPS = {
     client.forceRelease(name, { reason, fencingToken }),
   close: (client, { release, graceMs }) => client.close({ release, graceMs }),
   remaining: (held) => held.remainingMs(),
+  assertHeld: (held) => held.assertHeld(),
   async lost({ signal }) {
     if (!signal.aborted) await once(signal, 'abort');
-    return signal.reason.reason;
+    return signal.reason.reason ?? signal.reason.code;
   },
   renew: (held, { ttlMs, metadata }) => held.renew({ ttlMs, metadata }),
   release: (held, { keepMs }) => (held.end ? held.end() : held.release({ keepMs })),

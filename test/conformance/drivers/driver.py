@@ -181,6 +181,8 @@ async def perform(command: Command) -> Any:
             return describe(await call(command, anext if IS_ASYNC else next, target))
         case "remaining":
             return target.remaining() * 1000
+        case "assertHeld":
+            target.assert_held()
         case "lost":
             await call(command, target.lost.wait)
             try:

@@ -129,6 +129,8 @@ func perform(ctx context.Context, c command) (any, error) {
 		return nil, target.(*holdfast.Lock).Downgrade(ctx)
 	case "remaining":
 		return target.(held).Remaining().Seconds() * 1000, nil
+	case "assertHeld":
+		return nil, target.(held).Err()
 	case "lost":
 		<-target.(held).Context().Done()
 		return describeError(target.(held).Err())["reason"], nil
