@@ -15,7 +15,7 @@ services:
 
   prometheus:
     <<: *observer
-    image: prom/prometheus:v2.55.1
+    image: prom/prometheus:v3.17.0
     # Port 7420 is HAProxy here, so scrape each process on its own port.
     entrypoint: [sh, -c]
     command:
@@ -28,11 +28,12 @@ services:
   # Without the secrets named in alertmanager.yml, alerts appear only on Alertmanager's own page.
   alertmanager:
     <<: *observer
-    image: prom/alertmanager:v0.27.0
+    image: prom/alertmanager:v0.35.1
     command: [--config.file=/etc/alertmanager/alertmanager.yml, --cluster.listen-address=]
     volumes: ['./alertmanager:/etc/alertmanager:ro']
   grafana:
     <<: *observer
+    # The dashboards and the plugin below are written for 11.6, and no test runs a Grafana to check them on a later one.
     image: grafana/grafana:11.6.0
     environment:
       GF_AUTH_ANONYMOUS_ENABLED: 'true'
@@ -41,8 +42,8 @@ services:
     volumes:
       - ./grafana/provisioning:/etc/grafana/provisioning:ro
       - ./grafana/dashboards:/etc/grafana/dashboards/holdfast:ro
-  node-exporter: { <<: *observer, image: 'prom/node-exporter:v1.8.2' }
-  redis-exporter: { <<: *observer, image: 'oliver006/redis_exporter:v1.66.0' }
+  node-exporter: { <<: *observer, image: 'prom/node-exporter:v1.13.1' }
+  redis-exporter: { <<: *observer, image: 'oliver006/redis_exporter:v1.102.0' }
 
 volumes:
   prometheus:

@@ -15,7 +15,7 @@ x-service: &service
 
 x-etcd: &etcd
   <<: *service
-  image: gcr.io/etcd-development/etcd:v3.6.16
+  image: gcr.io/etcd-development/etcd:v3.6.18
 
 # Only p0 builds the image, because concurrent builds of the same tag fail.
 x-holdfast: &holdfast
@@ -100,7 +100,7 @@ services:
     volumes: ['p2:/data', '../shards.yaml:/etc/holdfast/shards.yaml:ro']
   haproxy:
     <<: *service
-    image: haproxy:3.0
+    image: haproxy:3.4
     # Docker forwards connections to the container's address, not to 127.0.0.1.
     command:
       - sh
@@ -119,14 +119,14 @@ services:
   # Holds only cached reads, for at most a second.
   redis:
     <<: *service
-    image: redis:7
+    image: redis:8
     command:
       [redis-server, --bind, 127.0.0.1, --save, '', --maxmemory, 256mb, --maxmemory-policy, allkeys-lru]
 
   # The audit trail. The sink copies it from Kafka to PostgreSQL, and moves it to S3 after a week.
   kafka:
     <<: *service
-    image: apache/kafka:4.1.1
+    image: apache/kafka:4.4.0
     environment:
       KAFKA_NODE_ID: 1
       KAFKA_PROCESS_ROLES: broker,controller
@@ -142,13 +142,14 @@ services:
     volumes: ['kafka:/var/lib/kafka/data']
   postgres:
     <<: *service
+    # A later major version would not open an existing volume, which holds the audit trail.
     image: postgres:15
     command: [postgres, -c, listen_addresses=127.0.0.1]
     environment: { POSTGRES_USER: holdfast, POSTGRES_PASSWORD: holdfast, POSTGRES_DB: audit }
     volumes: ['postgres:/var/lib/postgresql/data']
   s3:
     <<: *service
-    image: ghcr.io/versity/versitygw:v1.8.0
+    image: ghcr.io/versity/versitygw:v1.12.0
     command: [--port, '127.0.0.1:7070', posix, /buckets]
     environment: { ROOT_ACCESS_KEY: holdfast, ROOT_SECRET_KEY: holdfast }
     # Each folder is served as a bucket.

@@ -71,7 +71,7 @@ etcd:
     existingSecret: holdfast-etcd-tls
   image:
     repository: gcr.io/etcd-development/etcd
-    tag: v3.6.16
+    tag: v3.6.18
     digest: ''
   # With `existing`, a member with an empty volume joins the others. A new shard needs `new`.
   initialClusterState: new

@@ -7,7 +7,10 @@ import { promisify } from 'node:util';
 import { provide, type Binary } from '../../src/cli/dev/programs/provisioner.ts';
 import { goBuild } from '../../src/cli/dev/programs/sources.ts';
 import { ROOT } from '../servers/holdfast.ts';
+import { pinned } from '../servers/programs/pinned.ts';
 import type { Attempt } from './history.ts';
+
+const MODULE = 'github.com/anishathalye/porcupine';
 
 /** True if test/servers/setup.ts could not build the checker. In CI that fails the whole run. */
 export const porcupineMissing = (process.env['HOLDFAST_PORCUPINE_MISSING'] ?? '') !== '';
@@ -17,7 +20,7 @@ export async function providePorcupine(): Promise<Binary> {
   const main = await readFile(join(ROOT, 'harness/proofs/porcupine/main.go'), 'utf8');
   // A changed model must not find the old program in the cache.
   const name = `porcupine-${createHash('sha256').update(main).digest('hex').slice(0, 8)}`;
-  const source = goBuild(name, '1.3.1', 'github.com/anishathalye/porcupine', main);
+  const source = goBuild(name, pinned('go.mod', MODULE), MODULE, main);
   return provide({ title: 'the Porcupine checker', sources: [source] });
 }
 

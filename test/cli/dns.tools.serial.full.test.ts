@@ -98,7 +98,7 @@ with moto.mock_aws():
     print(json.dumps(client.list_resource_record_sets(HostedZoneId=zone)['ResourceRecordSets']))`;
 
 test('Route 53 accepts the latency records', async ({ skip }) => {
-  const env = await providePython('moto==5.2.7');
+  const env = await providePython('moto');
   if (env === undefined) return skip('no pip');
   const args = ['dns', '--format', 'route53', '--shards', SHARDS, '--regions', join(EXAMPLE, 'regions.yaml')];
   const { stdout: batch } = await holdfast(args, folder.path);

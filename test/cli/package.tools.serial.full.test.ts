@@ -14,7 +14,7 @@ import { VERSION } from '../../src/platform/version.ts';
 import { HttpClient } from '../e2e/http.ts';
 import { until } from '../../harness/patience.ts';
 import { ROOT, startHoldfast, temporaryFolder } from '../../harness/servers/holdfast.ts';
-import { provideNpm } from '../../harness/servers/programs/npm.ts';
+import { NEWEST_NPM, provideNpm } from '../../harness/servers/programs/npm.ts';
 import { makeRepository } from './repository.ts';
 
 const run = promisify(execFile);
@@ -84,7 +84,7 @@ test('it has no tests or benchmarks, and its command, server, client and types w
 });
 
 test("the README's commands work with the newest npm", async () => {
-  const version = '12.2.3';
+  const version = NEWEST_NPM;
   const cwd = join(folder.path, version);
   await makeRepository(cwd);
   const paths = [await provideNpm(version), process.env['PATH']];

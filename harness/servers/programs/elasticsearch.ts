@@ -8,8 +8,9 @@ import { cached, requireJava } from '../../../src/cli/dev/programs/sources.ts';
 import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
 import { poll, startServer } from '../../../src/cli/dev/servers/supervisor.ts';
 import { installJavaInCi } from './apt.ts';
+import { pinned } from './pinned.ts';
 
-const VERSION = '8.19.0';
+const VERSION = pinned('pom.xml', 'elasticsearch');
 const ARTIFACT = `org.elasticsearch.distribution.integ-test-zip:elasticsearch:${VERSION}:zip`;
 const NOBODY = 65_534;
 const START =

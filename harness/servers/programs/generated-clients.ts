@@ -3,9 +3,10 @@ import { mustRun, works } from '../../../src/cli/dev/programs/provide.ts';
 import { provide } from '../../../src/cli/dev/programs/provisioner.ts';
 import { cached, requireJava, requireTool } from '../../../src/cli/dev/programs/sources.ts';
 import { aptInstall, installJavaInCi } from './apt.ts';
+import { pinned } from './pinned.ts';
 import { condaForge } from './sources.ts';
 
-export const GENERATOR_VERSION = '7.27.0';
+export const GENERATOR_VERSION = pinned('pom.xml', 'openapi-generator-cli');
 
 /** Returns the path of its jar. */
 export async function provideOpenApiGenerator(): Promise<string> {
@@ -42,6 +43,6 @@ export function provideRust(): Promise<void> {
 
 /** Returns the path of `dotnet`, which comes with the SDK and ASP.NET Core. */
 export async function provideDotnet(): Promise<string> {
-  const source = condaForge('dotnet', '10.0.100', '../lib/dotnet/dotnet');
+  const source = condaForge('dotnet', '../lib/dotnet/dotnet');
   return (await provide({ title: '.NET', sources: [source] })).path;
 }

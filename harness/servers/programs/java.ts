@@ -2,9 +2,9 @@
 import { createHash } from 'node:crypto';
 import { cp, readdir, readFile } from 'node:fs/promises';
 import { delimiter, dirname, join, relative, sep } from 'node:path';
-import { mustRun, works } from '../../../src/cli/dev/programs/provide.ts';
+import { mustRun } from '../../../src/cli/dev/programs/provide.ts';
 import { type Binary, printsVersion, provide } from '../../../src/cli/dev/programs/provisioner.ts';
-import { aptInstall, installJavaInCi } from './apt.ts';
+import { installJavaInCi } from './apt.ts';
 import { installed, requireJava } from '../../../src/cli/dev/programs/sources.ts';
 import { cachedInPlace } from './sources.ts';
 import { ROOT } from '../holdfast.ts';
@@ -18,9 +18,6 @@ export const QUICK_JAVA = ['java', '-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC'
 export async function provideJdk(): Promise<Binary> {
   await installJavaInCi();
   await requireJava('mvn', '-v');
-  if (process.env['CI'] === 'true' && !(await works('javac', ['-version']))) {
-    await aptInstall('default-jdk-headless');
-  }
   const probe = printsVersion(/javac (\d[\d.]*)/);
   return provide({ title: 'JDK', probe, minVersion: '25', sources: [installed('javac')] });
 }

@@ -2,30 +2,30 @@
 import { createHash } from 'node:crypto';
 import { mustRun } from '../../../src/cli/dev/programs/provide.ts';
 import { type Binary, printsVersion, provide } from '../../../src/cli/dev/programs/provisioner.ts';
-import { goBuild, installed } from '../../../src/cli/dev/programs/sources.ts';
-import { cachedInPlace } from './sources.ts';
+import { installed } from '../../../src/cli/dev/programs/sources.ts';
+import { requirementOf } from './pinned.ts';
+import { cachedInPlace, goTool } from './sources.ts';
 
-/** The Python client's only dependency. */
-export const WEBSOCKETS = 'websockets==17.4';
-const PYTHON_TOOLS = [WEBSOCKETS, 'hatchling==1.33.0', 'mypy==2.5.0', 'pytest==9.2.0', 'ruff==0.17.8'];
+const PYTHON_TOOLS = ['websockets', 'hatchling', 'mypy', 'pytest', 'ruff'];
 /** The programs in which the Python client is tested. */
 export const PYTHON_HOSTS = [
-  WEBSOCKETS,
-  'celery==5.7.0',
-  'django==6.1.4',
-  'eventlet==0.41.4',
-  'fastapi==0.171.0',
-  'gevent==26.9.0',
-  'gunicorn==27.0.1',
+  'websockets',
+  'celery',
+  'django',
+  'eventlet',
+  'fastapi',
+  'gevent',
+  'gunicorn',
   // gunicorn's gevent worker imports it.
-  'packaging==26.4',
-  'uvicorn==0.59.1',
+  'packaging',
+  'uvicorn',
   // uWSGI as a module, because the program needs a libpython, which not every Python has.
-  'pyuwsgi==2.0.31',
+  'pyuwsgi',
 ];
 
 /** Returns the interpreter of a virtual environment that has these packages. */
-export async function provideVirtualEnvironment(packages: readonly string[] = PYTHON_TOOLS): Promise<Binary> {
+export async function provideVirtualEnvironment(names: readonly string[] = PYTHON_TOOLS): Promise<Binary> {
+  const packages = names.map(requirementOf);
   const python = await provide({
     title: 'Python',
     variable: 'HOLDFAST_PYTHON',
@@ -49,6 +49,6 @@ export function provideGo(): Promise<Binary> {
 }
 
 export function provideStaticcheck(): Promise<Binary> {
-  const source = goBuild('staticcheck', '0.8.2', 'honnef.co/go/tools/cmd/staticcheck');
+  const source = goTool('staticcheck', 'honnef.co/go/tools', '/cmd/staticcheck');
   return provide({ title: 'staticcheck', sources: [source] });
 }

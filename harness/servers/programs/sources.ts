@@ -4,7 +4,8 @@ import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { cacheFolder, mustRun, type Say } from '../../../src/cli/dev/programs/provide.ts';
 import type { Source } from '../../../src/cli/dev/programs/provisioner.ts';
-import { requireTool } from '../../../src/cli/dev/programs/sources.ts';
+import { goBuild, requireTool } from '../../../src/cli/dev/programs/sources.ts';
+import { pinned } from './pinned.ts';
 
 /**
  * A folder in the cache that can't be renamed, because its files contain its path. A marker records that the
@@ -30,8 +31,14 @@ export function cachedInPlace(
   };
 }
 
+/** @param folder that of its main package in the module */
+export function goTool(name: string, module: string, folder = ''): Source {
+  return goBuild(name, pinned('go.mod', module), module + folder);
+}
+
 /** A package of conda-forge with its dependencies, installed by micromamba. `program` is a file in its `bin/`. */
-export function condaForge(name: string, version: string, program = name): Source {
+export function condaForge(name: string, program = name): Source {
+  const version = pinned('environment.yml', name);
   const action = `installing the conda-forge package ${name}`;
   const source = cachedInPlace(`${name}-${version}`, join('bin', program), action, async (folder, say) => {
     say(`installing ${name} ${version} from conda-forge, once; it is kept in ${folder}`);

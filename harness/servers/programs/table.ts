@@ -10,7 +10,8 @@ import {
 } from '../../../src/cli/dev/programs/provisioner.ts';
 import { aptInstall } from './apt.ts';
 import { debian, goBuild, installed } from '../../../src/cli/dev/programs/sources.ts';
-import { condaForge } from './sources.ts';
+import { pinned } from './pinned.ts';
+import { condaForge, goTool } from './sources.ts';
 import { builtEtcd, ETCD_VERSION, PROGRAMS } from '../../../src/cli/dev/programs/table.ts';
 
 /** For programs whose version does not matter, as long as `--version` succeeds. */
@@ -38,7 +39,7 @@ func main() {
 }
 `;
 
-const NEWER_ETCD_VERSION = '3.7.4';
+const NEWER_ETCD_VERSION = pinned('go.mod', 'go.etcd.io/etcd/server/v3');
 /** Whether the tests run on etcd 3.7 instead of the default version. */
 export const IS_ON_NEWER_ETCD = process.env['HOLDFAST_TEST_ETCD'] === '3.7';
 
@@ -49,7 +50,7 @@ const TOOLS = {
   actionlint: {
     title: 'actionlint',
     probe: runs,
-    sources: [installed('actionlint'), condaForge('actionlint', '1.7.12')],
+    sources: [installed('actionlint'), condaForge('actionlint')],
   },
   alertmanager: {
     ...PROGRAMS.alertmanager,
@@ -64,7 +65,7 @@ const TOOLS = {
     title: 'Bun',
     variable: 'HOLDFAST_BUN',
     probe: printsVersion(/^(\d+\.\d+\.\d+)/),
-    sources: [installed('bun'), condaForge('bun', '1.3.11')],
+    sources: [installed('bun'), condaForge('bun')],
   },
   chromium: {
     title: 'Chromium',
@@ -76,7 +77,7 @@ const TOOLS = {
     title: 'Deno',
     variable: 'HOLDFAST_DENO',
     probe: printsVersion(/^deno (\d+\.\d+\.\d+)/),
-    sources: [installed('deno'), condaForge('deno', '2.8.0')],
+    sources: [installed('deno'), condaForge('deno')],
   },
   dig: { title: 'dig', sources: [debian('bind9-dnsutils', 'usr/bin/dig')] },
   'etcd-3.6': { title: 'etcd 3.6', sources: [builtEtcd(ETCD_VERSION)] },
@@ -95,8 +96,8 @@ const TOOLS = {
     minVersion: '3.14',
     sources: [
       installed('helm'),
-      condaForge('kubernetes-helm', '4.2.0', 'helm'),
-      goBuild('helm', '4.2.0', 'helm.sh/helm/v4/cmd/helm'),
+      condaForge('kubernetes-helm', 'helm'),
+      goTool('helm', 'helm.sh/helm/v4', '/cmd/helm'),
     ],
   },
   ip: {
@@ -110,27 +111,24 @@ const TOOLS = {
     variable: 'HOLDFAST_K6',
     probe: printsVersion(/k6 v(\d+\.\d+\.\d+)/, ['version']),
     minVersion: '1.2',
-    sources: [installed('k6'), condaForge('k6', '1.2.3')],
+    sources: [installed('k6'), condaForge('k6')],
   },
   'kube-apiserver': {
     title: 'kube-apiserver',
     variable: 'HOLDFAST_KUBE_APISERVER',
     probe: printsVersion(/Kubernetes v(\d+\.\d+\.\d+)/),
-    sources: [installed('kube-apiserver'), condaForge('kubernetes-server', '1.34.3', 'kube-apiserver')],
+    sources: [installed('kube-apiserver'), condaForge('kubernetes-server', 'kube-apiserver')],
   },
   kubectl: {
     title: 'kubectl',
     variable: 'HOLDFAST_KUBECTL',
     probe: printsVersion(/Client Version: v(\d+\.\d+\.\d+)/, ['version', '--client']),
     minVersion: '1.30',
-    sources: [installed('kubectl'), condaForge('kubernetes-client', '1.34.3', 'kubectl')],
+    sources: [installed('kubectl'), condaForge('kubernetes-client', 'kubectl')],
   },
   kustomize: {
     title: 'kustomize',
-    sources: [
-      condaForge('kustomize', '5.8.1'),
-      goBuild('kustomize', '5.8.2', 'sigs.k8s.io/kustomize/kustomize/v5'),
-    ],
+    sources: [condaForge('kustomize'), goTool('kustomize', 'sigs.k8s.io/kustomize/kustomize/v5')],
   },
   nft: {
     title: 'nft',
@@ -159,7 +157,7 @@ const TOOLS = {
   },
   supercronic: {
     title: 'Supercronic, a cron that needs no root',
-    sources: [goBuild('supercronic', '0.2.48', 'github.com/aptible/supercronic')],
+    sources: [goTool('supercronic', 'github.com/aptible/supercronic')],
   },
   wrk: { title: 'wrk', sources: [installed('/usr/bin/wrk'), debian('wrk', 'usr/bin/wrk')] },
 } satisfies Record<string, Program>;

@@ -22,7 +22,7 @@ function scriptGo(): void {
     `echo build >> ${join(folder, 'builds')}`,
     'sleep 0.3',
     'while [ "$1" != -o ]; do shift; done',
-    `printf '#!/bin/sh\\n%s\\n' '${etcd('3.6.16')}' > "$2"`,
+    `printf '#!/bin/sh\\n%s\\n' '${etcd('3.6.18')}' > "$2"`,
     'chmod +x "$2"',
   );
 }
@@ -46,20 +46,20 @@ describe('etcd is provided', () => {
   it('from a build, made once for concurrent callers, then from the cache', async () => {
     script('etcd', etcd('3.4.23'));
     scriptGo();
-    const path = join(folder, 'cache/holdfast/etcd-3.6.16/etcd');
+    const path = join(folder, 'cache/holdfast/etcd-3.6.18/etcd');
     const all = await Promise.all([provide(), provide(), provide()]);
-    expect(all).toEqual([1, 2, 3].map(() => ({ path, version: '3.6.16' })));
-    expect(printed.filter((line) => line.includes('building etcd 3.6.16'))).toHaveLength(1);
+    expect(all).toEqual([1, 2, 3].map(() => ({ path, version: '3.6.18' })));
+    expect(printed.filter((line) => line.includes('building etcd 3.6.18'))).toHaveLength(1);
     printed = [];
-    expect(await provide()).toEqual({ path, version: '3.6.16' });
+    expect(await provide()).toEqual({ path, version: '3.6.18' });
     expect(printed).toEqual([]);
   });
 
   it('from a build even if an earlier builder died while holding the lock', async () => {
     scriptGo();
-    mkdirSync(join(folder, 'cache/holdfast/etcd-3.6.16'), { recursive: true });
-    writeFileSync(join(folder, 'cache/holdfast/etcd-3.6.16/etcd.lock'), '999999999');
-    expect((await provide()).version).toBe('3.6.16');
+    mkdirSync(join(folder, 'cache/holdfast/etcd-3.6.18'), { recursive: true });
+    writeFileSync(join(folder, 'cache/holdfast/etcd-3.6.18/etcd.lock'), '999999999');
+    expect((await provide()).version).toBe('3.6.18');
   });
 
   it('from PATH despite its old version, when the build fails', async () => {

@@ -7,7 +7,7 @@ export type Validate = (files: readonly string[]) => Promise<void>;
 
 /** Returns undefined if this machine has no pip, which is an error in CI. */
 export async function provideSchemas(): Promise<Validate | undefined> {
-  const env = await providePython('kubernetes-validate==1.37.0');
+  const env = await providePython('kubernetes-validate');
   if (env === undefined) return undefined;
   return async (files) => {
     const parameters = ['-m', 'kubernetes_validate', '--strict', '--quiet', ...files];

@@ -19,7 +19,7 @@ import (
 func main() { etcdmain.Main(os.Args) }
 `;
 
-export const ETCD_VERSION = '3.6.16';
+export const ETCD_VERSION = '3.6.18';
 
 /** Debian installs each major version of PostgreSQL in a subfolder of this folder. */
 const POSTGRES_HOME = '/usr/lib/postgresql';
@@ -62,7 +62,7 @@ export const PROGRAMS = {
     folderWith: 'kafka_2.13-….jar',
     probe: async (folder) => /^kafka_2\.13-(.*)\.jar$/m.exec(readdirSync(folder).join('\n'))?.[1],
     requires: () => requireJava('java', '-version'),
-    sources: [maven('kafka', '4.1.1', 'org.apache.kafka', 'kafka_2.13')],
+    sources: [maven('kafka', '4.4.0', 'org.apache.kafka', 'kafka_2.13')],
   },
   postgres: {
     title: 'PostgreSQL',
@@ -86,7 +86,7 @@ export const PROGRAMS = {
   },
   s3: {
     title: 'versitygw',
-    sources: [goBuild('versitygw', '1.8.0', 'github.com/versity/versitygw/cmd/versitygw')],
+    sources: [goBuild('versitygw', '1.12.0', 'github.com/versity/versitygw/cmd/versitygw')],
   },
   prometheus: monitoringTool('prometheus', 'prometheus'),
   promtool: monitoringTool('promtool', 'prometheus'),
@@ -95,7 +95,7 @@ export const PROGRAMS = {
     // Debian's Alertmanager has no web pages, and works only when it is installed, not just unpacked.
     sources: [
       installed('alertmanager', 'prometheus-alertmanager'),
-      goBuild('alertmanager', '0.28.1', 'github.com/prometheus/alertmanager/cmd/alertmanager'),
+      goBuild('alertmanager', '0.35.1', 'github.com/prometheus/alertmanager/cmd/alertmanager'),
     ],
   },
   amtool: monitoringTool('amtool', 'prometheus-alertmanager'),

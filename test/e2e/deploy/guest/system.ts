@@ -18,17 +18,16 @@ import "go.etcd.io/etcd/etcdctl/v3/ctlv3"
 
 func main() { ctlv3.MustStart() }
 `;
-const KUBERNETES = '1.34.3';
 const [, BUILT_ETCD] = PROGRAMS.etcd.sources;
 
 /** Copies on the host are not used, because the versions must fit each other and the flags in deploy/. */
 const SOURCES = {
   etcd: BUILT_ETCD,
   etcdctl: goBuild('etcdctl', BUILT_ETCD.version!, 'go.etcd.io/etcd/etcdctl/v3', ETCDCTL_MAIN),
-  coredns: condaForge('coredns', '1.8.4'),
-  kubectl: condaForge('kubernetes-client', KUBERNETES, 'kubectl'),
+  coredns: condaForge('coredns'),
+  kubectl: condaForge('kubernetes-client', 'kubectl'),
   // The package has all other servers of Kubernetes too.
-  kubelet: condaForge('kubernetes-server', KUBERNETES, 'kubelet'),
+  kubelet: condaForge('kubernetes-server', 'kubelet'),
 };
 
 export async function providePinned(name: keyof typeof SOURCES): Promise<string> {

@@ -13,7 +13,8 @@ import java.util.logging.Logger;
 
 /**
  * The checks that need a JVM of their own: its common pool and its log handler are blocked, and a
- * job ends during its shutdown. The Java suite under test/conformance runs it against a real server.
+ * job ends during its shutdown. The Java suite under test/conformance runs it against a real
+ * server.
  */
 public final class BusyApplication {
   private static final Logger LOGGER = Logger.getLogger("dev.holdfast");

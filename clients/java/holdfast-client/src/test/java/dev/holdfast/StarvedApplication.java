@@ -3,8 +3,8 @@ package dev.holdfast;
 import java.time.Duration;
 
 /**
- * Fills its heap again and again while it holds a lock. The Java suite under test/conformance runs it
- * with a small heap against a real server.
+ * Fills its heap again and again while it holds a lock. The Java suite under test/conformance runs
+ * it with a small heap against a real server.
  */
 public final class StarvedApplication {
   private static Object[] ballast;

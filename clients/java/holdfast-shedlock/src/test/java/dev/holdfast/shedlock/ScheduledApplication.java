@@ -16,7 +16,8 @@ import org.springframework.scheduling.annotation.Scheduled;
 import org.springframework.scheduling.concurrent.ThreadPoolTaskScheduler;
 
 /**
- * A Spring application whose jobs print their names. The Java suite under test/conformance runs two.
+ * A Spring application whose jobs print their names. The Java suite under test/conformance runs
+ * two.
  */
 @Configuration
 @EnableScheduling
