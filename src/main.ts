@@ -193,7 +193,7 @@ function prepare(settings: Settings, log: Log, failed: (error: Error) => void): 
   const names = shardsFile.shards.map(({ name }) => name);
   const hosts = new HostCheck(settings, () => auth.rejections.count('host'));
   const starting = respondWhileStarting(names, outages, hosts);
-  const { listener, notice } = chooseListener(settings.front, starting, secrets.certificate);
+  const { listener, notice } = chooseListener(settings, starting, secrets.certificate);
   const lock = new DataFolderLock(settings.data, log, failed);
   lock.acquireFor(shardsFile.shards);
   sizeHeaps();

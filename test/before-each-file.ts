@@ -6,6 +6,6 @@ import { parseTestFile } from '../tools/ci/file-name.ts';
 
 fc.configureGlobal({ seed: TEST_SEED });
 
-// The other files run their servers on the image's Node, with uWebSockets.js.
-if (parseTestFile(expect.getState().testPath!).needsOnlyNode)
-  process.env['HOLDFAST_TEST_NODE'] = process.execPath;
+// `npm test` must also pass on systems where uWebSockets.js does not load.
+if (process.env['CI'] !== 'true' && parseTestFile(expect.getState().testPath!).needsOnlyNode)
+  process.env['HOLDFAST_TEST_FRONT'] ??= 'auto';

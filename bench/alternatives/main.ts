@@ -9,7 +9,6 @@
 import { chmodSync } from 'node:fs';
 import { machine } from '../../loadtest/report/machine.ts';
 import { printToStderr as say } from '../../src/cli/dev/programs/provide.ts';
-import { serverRuntime } from '../../harness/servers/runtime.ts';
 import { printed, writeReport } from '../../loadtest/report/report.ts';
 import { interleave } from '../runner/interleave.ts';
 import { namesAmong, number, runScenario, scenarioCommand } from '../runner/scenario.ts';
@@ -58,7 +57,7 @@ await runScenario(command, async (cluster) => {
   const alternatives = ALTERNATIVES.filter(({ key }) => options.only.includes(key));
   // PostgreSQL runs as another user and keeps its data under this folder.
   chmodSync(cluster.folder, 0o755);
-  const host = machine(cluster.folder, (await serverRuntime()).node);
+  const host = machine(cluster.folder);
   const all = alternatives.map((peer): AlternativeRuns => ({ peer, sweep: [], saturated: [], paced: [] }));
   await interleave(all, options.runs, (runs, run) => {
     say(`run ${run + 1} of ${options.runs}: ${runs.peer.name}`);

@@ -9,7 +9,6 @@ import { Argument, Command } from 'commander';
 import { format, resolveConfig } from 'prettier';
 import { printToStderr as say } from '../../src/cli/dev/programs/provide.ts';
 import { ROOT } from '../../harness/servers/holdfast.ts';
-import { serverRuntime } from '../../harness/servers/runtime.ts';
 import { PAGES, withFigures } from './blocks.ts';
 import { plot, PLOT } from './overload.ts';
 import { type PartName, PARTS, readAuditResults, readResult, rounded, store } from './parts.ts';
@@ -26,10 +25,8 @@ async function measure(name: PartName): Promise<string> {
   const path = join(ROOT, 'reports/figures', `${name}.json`);
   rmSync(path, { force: true });
   const args = [join(ROOT, 'bench/run.ts'), ...PARTS[name].args.split(' '), '--json', path];
-  // This scenario runs the server's code in its own process.
-  const node = name === 'trail' ? (await serverRuntime()).node : process.execPath;
   const startedAt = performance.now();
-  spawnSync(node, args, { stdio: 'inherit', timeout: PART_MS_MAX });
+  spawnSync(process.execPath, args, { stdio: 'inherit', timeout: PART_MS_MAX });
   say(`${name} took ${Math.round((performance.now() - startedAt) / 1_000)} s`);
   return path;
 }

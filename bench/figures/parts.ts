@@ -14,7 +14,6 @@ import { median } from '../../loadtest/results/statistics.ts';
 import { medians } from '../costs/scale/medians.ts';
 import type { Measured } from '../costs/scale/report.ts';
 import { coresOf } from '../../loadtest/slo/cores.ts';
-import { serverNodeVersion } from '../slo/facts.ts';
 import type { Outcome } from '../../loadtest/slo/outcome.ts';
 import { isMeasured } from '../../loadtest/slo/records.ts';
 
@@ -189,7 +188,7 @@ export async function store(
   results: Partial<Context>,
 ): Promise<void> {
   const { at, host = processors(), steal } = results;
-  const node = await serverNodeVersion();
+  const node = process.version;
   const { version } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as { version: string };
   // Output paths belong to one machine.
   const command = `npm run bench -- ${args.join(' ')}`.replaceAll(/ --(json|out|from)[ =]\S+/g, '');

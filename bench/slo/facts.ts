@@ -3,17 +3,12 @@ import { execFile } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { serverRuntime } from '../../harness/servers/runtime.ts';
 import type { Versions } from '../../loadtest/slo/outcome.ts';
 
 /** @param root the folder that contains package.json */
 export async function versionsOf(root: string, etcd: string): Promise<Versions> {
   const { version } = JSON.parse(await readFile(join(root, 'package.json'), 'utf8')) as { version: string };
-  return { holdfast: version, commit: await commitOf(root), node: await serverNodeVersion(), etcd };
-}
-
-export async function serverNodeVersion(): Promise<string> {
-  return (await promisify(execFile)((await serverRuntime()).node, ['--version'])).stdout.trim();
+  return { holdfast: version, commit: await commitOf(root), node: process.version, etcd };
 }
 
 async function commitOf(root: string): Promise<string> {

@@ -12,7 +12,6 @@ import { printToStderr as say } from '../../src/cli/dev/programs/provide.ts';
 import { provideProgram } from '../../src/cli/dev/programs/table.ts';
 import { Cluster } from '../../harness/servers/cluster.ts';
 import { ROOT } from '../../harness/servers/holdfast.ts';
-import { serverRuntime } from '../../harness/servers/runtime.ts';
 import { machine } from '../../loadtest/report/machine.ts';
 import { warn } from '../../loadtest/report/terminal.ts';
 import { versionsOf } from './facts.ts';
@@ -54,7 +53,7 @@ async function measure(plan: Plan, stopped: AbortSignal): Promise<Outcome> {
     const etcd = await provideProgram('etcd', say);
     say(`etcd ${etcd.version}, fsync on, its data in ${cluster.folder}`);
     const facts = {
-      machine: machine(cluster.folder, (await serverRuntime()).node),
+      machine: machine(cluster.folder),
       versions: await versionsOf(ROOT, etcd.version),
     };
     const profiles = await runProfiles(plan, cluster, stopped);

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { Agent, fetch } from 'undici';
 import { configureMachines, inFolder, MACHINES, START_ETCD } from '../guide.ts';
 import { until } from '../patience.ts';
-import { serverRuntime } from '../servers/runtime.ts';
+import { TEST_FRONT } from '../servers/front.ts';
 import { addressOf, Hosts } from './hosts.ts';
 
 /** A process that has failed repeatedly gets no slots for a while. */
@@ -47,9 +47,8 @@ export class Machines {
   }
 
   async boot(machine: number): Promise<void> {
-    const { node, front } = await serverRuntime();
     const holdfast = `set -a; . /etc/holdfast/holdfast.env
-      exec '${node}' "$(command -v holdfast)" serve --front ${front} --direct-routing --log json --data /var/lib/data`;
+      exec '${process.execPath}' "$(command -v holdfast)" serve --front ${TEST_FRONT} --direct-routing --log json --data /var/lib/data`;
     await this.hosts.powerOn(machine);
     for (const [name, script] of Object.entries({ etcd: START_ETCD, holdfast })) {
       const command = ['bash', '-ec', inFolder(this.folder, addressOf)(machine, script)];

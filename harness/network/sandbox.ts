@@ -10,7 +10,6 @@ import { provideProgram } from '../../src/cli/dev/programs/table.ts';
 import { providePorcupine } from '../proofs/porcupine.ts';
 import { ROOT } from '../servers/holdfast.ts';
 import { provideTool } from '../servers/programs/table.ts';
-import { serverRuntime } from '../servers/runtime.ts';
 import type { FaultName, Role } from './faults.ts';
 
 export type CaseName = FaultName | 'vanished-waiters' | 'service-levels';
@@ -35,7 +34,6 @@ export async function runInSandbox<Report>(
 
 /** A sandbox has no network to install programs from. */
 export async function provideForSandbox(): Promise<void> {
-  await serverRuntime();
   await provideProgram('etcd');
   await providePorcupine();
   for (const tool of ['ip', 'nft'] as const) await provideTool(tool);

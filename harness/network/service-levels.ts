@@ -14,7 +14,7 @@ import { provideProgram } from '../../src/cli/dev/programs/table.ts';
 import { configureMachines, inFolder, MACHINES, START_ETCD } from '../guide.ts';
 import { PATIENT_SERVER } from '../servers/failure-timeout.ts';
 import { ROOT } from '../servers/holdfast.ts';
-import { serverRuntime } from '../servers/runtime.ts';
+import { TEST_FRONT } from '../servers/front.ts';
 import { addressOf, Hosts } from './hosts.ts';
 
 const ownerOf = (machine: number): number => 10 + machine;
@@ -78,10 +78,9 @@ async function startServers(hosts: Hosts, folder: string): Promise<ChildProcess[
     `./holdfast keys create --principal load ${scope} --file keys.yaml`,
   ).trim();
   Object.assign(process.env, PATIENT_SERVER);
-  const { node, front } = await serverRuntime();
   return MACHINES.map((machine) => {
     const serve = `set -a; . /etc/holdfast/holdfast.env
-      exec '${node}' ./holdfast serve --front ${front} --data /var/lib/data --keys keys.yaml --host 0.0.0.0 \\
+      exec '${process.execPath}' ./holdfast serve --front ${TEST_FRONT} --data /var/lib/data --keys keys.yaml --host 0.0.0.0 \\
         --advertise ${addressOf(ownerOf(machine))}:7420`;
     hosts.run(ownerOf(machine), ['bash', '-ec', on(machine, serve)], `holdfast-${machine}.log`);
     return hosts.run(machine, ['bash', '-ec', on(machine, START_ETCD)], `etcd-${machine}.log`);

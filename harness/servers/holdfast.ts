@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { freePorts } from '../../src/cli/dev/servers/ports.ts';
 import { PATIENT_SERVER } from './failure-timeout.ts';
-import { serverRuntime } from './runtime.ts';
+import { TEST_FRONT } from './front.ts';
 import { until } from '../patience.ts';
 
 const READY_MS = 90_000;
@@ -153,15 +153,18 @@ export async function spawnHoldfast(options: ServerOptions): Promise<HoldfastSer
     await writeFile(path, shardsYaml(options.etcd));
     args.push('--shards', path);
   }
-  const { node, front } = await serverRuntime();
   // A test sets this variable for a benchmark, which starts its own servers.
   const timeouts = process.env['HOLDFAST_TEST_PATIENT'] ? PATIENT_SERVER : {};
-  const env = { ...withoutSettings(), HOLDFAST_FRONT: front, ...timeouts, ...options.env };
-  const child = spawn(node, [...(options.nodeArgs ?? []), main, ...args, ...(options.args ?? [])], {
-    cwd: options.folder,
-    env,
-    stdio: ['ignore', 'pipe', 'pipe'],
-  });
+  const env = { ...withoutSettings(), HOLDFAST_FRONT: TEST_FRONT, ...timeouts, ...options.env };
+  const child = spawn(
+    process.execPath,
+    [...(options.nodeArgs ?? []), main, ...args, ...(options.args ?? [])],
+    {
+      cwd: options.folder,
+      env,
+      stdio: ['ignore', 'pipe', 'pipe'],
+    },
+  );
   const server = new HoldfastServer(child, port);
   running.add(server);
   void server.ended.then(() => running.delete(server));

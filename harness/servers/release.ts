@@ -7,14 +7,17 @@
  * tree, in `$XDG_CACHE_HOME/holdfast/build-<commit>`.
  */
 import { execFile, execFileSync, spawnSync } from 'node:child_process';
-import { renameSync, writeFileSync } from 'node:fs';
+import { readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import {
+  libraryNeedingNewerGlibc,
+  rebindToOlderGlibc,
+} from '../../src/api/transports/listeners/rebind-glibc.ts';
 import { cacheFolder, mustRun, type Say } from '../../src/cli/dev/programs/provide.ts';
 import { provide, type Binary } from '../../src/cli/dev/programs/provisioner.ts';
 import { cached } from '../../src/cli/dev/programs/sources.ts';
 import { ROOT } from './holdfast.ts';
-import { serverRuntime } from './runtime.ts';
 
 /** 0.12.0, the only release that tests build. test/e2e/releases/stored has what earlier ones stored. */
 export const LATEST_RELEASE = '386bde95';
@@ -22,9 +25,26 @@ export const LATEST_RELEASE = '386bde95';
 const ARCHIVE_BYTES_MAX = 256 * 1024 * 1024;
 
 /** Finds the release or other commit, or builds it. `path` is the folder with its dist/. */
-export function provideRelease(release: string): Promise<Binary> {
+export async function provideRelease(release: string): Promise<Binary> {
   const source = cached(`build-${release}`, 'building it', (work, say) => build(release, work, say));
-  return provide({ title: `release ${release}`, sources: [{ ...source, version: release }] });
+  const built = await provide({ title: `release ${release}`, sources: [{ ...source, version: release }] });
+  rebindUws(built.path);
+  return built;
+}
+
+/**
+ * Before glibc 2.38, 0.13.0 can't load uWebSockets.js by itself. It gets the binary that today's server would
+ * load, so that a comparison runs both on the same front end.
+ */
+function rebindUws(program: string): void {
+  const options = { cwd: program, encoding: 'utf8' } as const;
+  const { stderr } = spawnSync(process.execPath, ['--eval', "require('@uwsjs/core')"], options);
+  const binary = libraryNeedingNewerGlibc(stderr);
+  if (binary === undefined) return;
+  // Another process may load or rebind it at the same time.
+  const copy = `${binary}.${process.pid}`;
+  writeFileSync(copy, rebindToOlderGlibc(readFileSync(binary)));
+  renameSync(copy, binary);
 }
 
 /** Runs the command line of the release in `program`. Returns its output, and rejects if it fails. */
@@ -34,9 +54,9 @@ export async function holdfastOf(
   cwd: string,
   settings: Readonly<Record<string, string>> = {},
 ): Promise<string> {
-  const { node } = await serverRuntime();
   const options = { cwd, env: { ...process.env, ...settings } };
-  return (await promisify(execFile)(node, [join(program, 'dist/cli/main.js'), ...args], options)).stdout;
+  return (await promisify(execFile)(process.execPath, [join(program, 'dist/cli/main.js'), ...args], options))
+    .stdout;
 }
 
 async function build(release: string, folder: string, say: Say): Promise<string> {

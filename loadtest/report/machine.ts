@@ -1,19 +1,13 @@
 /** Describes the machine on which a measurement ran. */
-import { execFileSync } from 'node:child_process';
 import { readFileSync, statfsSync } from 'node:fs';
 import { arch, cpus, loadavg, release, totalmem, type } from 'node:os';
 import { resolve, sep } from 'node:path';
 
-/**
- * @param folder the data folder, whose filesystem is reported
- * @param node the path of the Node that runs the servers
- */
-export function machine(folder: string, node = process.execPath): [name: string, value: string][] {
+/** @param folder the data folder, whose filesystem is reported */
+export function machine(folder: string): [name: string, value: string][] {
   const models = new Set(cpus().map((cpu) => cpu.model.trim()));
   const { bsize, blocks, bavail } = statfsSync(folder);
-  const versions = JSON.parse(
-    execFileSync(node, ['--print', 'JSON.stringify(process.versions)'], { encoding: 'utf8' }),
-  ) as NodeJS.ProcessVersions;
+  const { versions } = process;
   return [
     ['processor', [...models].join(', ') || arch()],
     ['cores', String(cpus().length)],

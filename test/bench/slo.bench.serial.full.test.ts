@@ -1,5 +1,5 @@
 /** Runs the gate against real servers. The measured figures are ignored. */
-import { execFile, execFileSync, spawn } from 'node:child_process';
+import { execFile, spawn } from 'node:child_process';
 import { existsSync, readdirSync } from 'node:fs';
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -7,7 +7,6 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { EXIT_CONFIG } from '../../src/platform/config/error.ts';
 import { etcdMissing } from '../servers/missing/etcd.ts';
 import { ROOT, temporaryFolder } from '../../harness/servers/holdfast.ts';
-import { serverRuntime } from '../../harness/servers/runtime.ts';
 
 const GATE = join(ROOT, 'bench', 'slo', 'main.ts');
 const QUICK = 'quick: { rate: 2000, seconds: 1, warmupSeconds: 0.2, sockets: 4, names: 4096, clients: 64 }';
@@ -71,8 +70,7 @@ test.skipIf(etcdMissing)('a quick run works, and its report is complete', async 
     isQuick: true,
     isInterrupted: false,
   });
-  const node = execFileSync((await serverRuntime()).node, ['--version'], { encoding: 'utf8' }).trim();
-  expect(found.versions).toMatchObject({ node, etcd: expect.stringMatching(/^\d/) });
+  expect(found.versions).toMatchObject({ node: process.version, etcd: expect.stringMatching(/^\d/) });
   const [steady] = found.profiles;
   expect(steady.runs[0].result).toMatchObject({ safety: { twoHolders: 0, fallingFences: 0 }, errors: {} });
   expect(steady.runs[0].result.latency.count).toBeGreaterThan(1_000);

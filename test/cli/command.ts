@@ -2,7 +2,6 @@
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { ROOT } from '../../harness/servers/holdfast.ts';
-import { serverRuntime } from '../../harness/servers/runtime.ts';
 
 /** Ends a command that hangs. Moving all slots can take minutes on a busy machine. */
 const HANG_MS = 240_000;
@@ -24,11 +23,10 @@ export async function holdfast(
 ): Promise<Ran> {
   const own = Object.entries(process.env).filter(([name]) => !name.startsWith('HOLDFAST_'));
   const env = { ...Object.fromEntries(own), ...settings };
-  const { node } = await serverRuntime();
   return new Promise((resolve) => {
     const main = join(ROOT, 'dist', 'cli', 'main.js');
     const options = { cwd: folder, env, maxBuffer: 64 * 1024 * 1024, timeout: HANG_MS };
-    execFile(node, [main, ...args], options, (error, stdout, stderr) => {
+    execFile(process.execPath, [main, ...args], options, (error, stdout, stderr) => {
       const code = error === null ? 0 : typeof error.code === 'number' ? error.code : -1;
       resolve({ code, stdout, stderr });
     });

@@ -1,7 +1,7 @@
 /** Tests which HTTP and WebSocket server `holdfast serve` chooses, and what it logs about the choice. */
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { HttpClient } from '../e2e/http.ts';
 import { startHoldfast } from '../../harness/servers/holdfast.ts';
 import { holdfast } from './command.ts';
@@ -9,6 +9,39 @@ import { useFolder } from '../folder.ts';
 
 const withoutUws = { NODE_OPTIONS: `--require "${join(import.meta.dirname, 'without-uws.cjs')}"` };
 const folder = useFolder();
+const { header } = process.report.getReport() as { header: { glibcVersionRuntime?: string } };
+
+describe.runIf(['2.36', '2.37'].includes(header.glibcVersionRuntime ?? ''))('on an older glibc', () => {
+  /** Not even root can create a file there. */
+  const READ_ONLY = '/proc';
+
+  it.each(['writable', 'read-only'])(
+    'serves with uWebSockets.js if the temporary folder is %s',
+    async (kind) => {
+      const own = join(folder, kind);
+      mkdirSync(own);
+      const env = { TMPDIR: kind === 'writable' ? own : READ_ONLY };
+      const { stdout } = await holdfast(['doctor', '--port', '0', '--data', 'data'], own, env);
+      expect(stdout).toMatch(/^ok +machine\.front.*private copy/m);
+      expect(existsSync(join(own, 'data'))).toBe(false);
+      const server = await startHoldfast({ folder: own, args: ['--front', 'auto'], env });
+      const { status } = await new HttpClient(server.url).acquire(kind);
+      const files = readdirSync(own, { recursive: true, encoding: 'utf8' });
+      expect([status, (await server.stop()).code]).toEqual([201, 0]);
+      expect(server.output.match(/serving with.*/g)).toEqual([
+        expect.stringMatching(/uWebSockets\.js, as a private copy/),
+      ]);
+      expect(files.filter((name) => name.endsWith('.node'))).toEqual([]);
+    },
+  );
+
+  it('names each folder that could not take the copy', async () => {
+    const { stdout } = await holdfast(['doctor', '--port', '0', '--data', '/sys/data'], folder, {
+      TMPDIR: READ_ONLY,
+    });
+    expect(stdout).toMatch(/^warn +machine\.front.*node:http.*in \/proc, E.*; in \/sys, E/m);
+  });
+});
 
 it.each([
   ['auto', /does not load on Node v\d+.*@20\.\d+.*GLIBC_2\.38 not found.*npm ci/],

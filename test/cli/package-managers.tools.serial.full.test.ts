@@ -14,7 +14,6 @@ import { HttpClient } from '../e2e/http.ts';
 import { useFolder } from '../folder.ts';
 import { until } from '../../harness/patience.ts';
 import { ROOT } from '../../harness/servers/holdfast.ts';
-import { provideImageNode } from '../../harness/servers/programs/node.ts';
 import { provideNewBun, provideNpm, providePnpm, provideYarn } from '../../harness/servers/programs/npm.ts';
 import { provideTool } from '../../harness/servers/programs/table.ts';
 import { makeRepository } from './repository.ts';
@@ -50,16 +49,15 @@ beforeAll(async () => {
 });
 
 /** Creates an application's folder with both tarballs in it. */
-async function newProject(manager: Manager, node: 'own' | 'image') {
+async function newProject(manager: Manager) {
   const cwd = mkdtempSync(join(folder, 'project-'));
   for (const name of [SERVER, CLIENT]) copyFileSync(join(folder, name), join(cwd, name));
   writeFileSync(join(cwd, 'package.json'), '{"name":"application","private":true}');
-  const nodePath = node === 'own' ? process.execPath : (await provideImageNode()).path;
   const cache = join(folder, 'caches', manager.replace(' ', '-'));
   const env = {
     // `npm run` passes on the checkout's settings.
     ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^(npm|HOLDFAST)_/.test(name))),
-    PATH: [await MANAGERS[manager].provide(), dirname(nodePath), process.env['PATH']].join(delimiter),
+    PATH: [await MANAGERS[manager].provide(), dirname(process.execPath), process.env['PATH']].join(delimiter),
     NO_COLOR: '1',
     XDG_CACHE_HOME: cache,
     XDG_DATA_HOME: cache,
@@ -108,17 +106,17 @@ async function newProject(manager: Manager, node: 'own' | 'image') {
 const programFor = (url: string): string => `import { Holdfast } from 'holdfast-client';
   await new Holdfast({ url: '${url}' }).using('client', {}, (lock) => console.log('holds', lock.name));`;
 
-test.for<{ manager: Manager; node: 'own' | 'image'; linker?: string }>([
-  { manager: 'npm 12', node: 'image' },
-  { manager: 'pnpm', node: 'own' },
-  { manager: 'Yarn 1', node: 'image' },
-  { manager: 'Yarn 4', node: 'own', linker: 'node-modules' },
+test.for<{ manager: Manager; linker?: string }>([
+  { manager: 'npm 12' },
+  { manager: 'pnpm' },
+  { manager: 'Yarn 1' },
+  { manager: 'Yarn 4', linker: 'node-modules' },
   // Plug'n'Play is the default.
-  { manager: 'Yarn 4', node: 'image' },
-  { manager: 'Bun', node: 'own' },
-])('the tarballs work with $manager, Node $node, linker $linker', async ({ manager, node, linker }) => {
+  { manager: 'Yarn 4' },
+  { manager: 'Bun' },
+])('the tarballs work with $manager, linker $linker', async ({ manager, linker }) => {
   const { add, holdfast } = MANAGERS[manager];
-  const project = await newProject(manager, node);
+  const project = await newProject(manager);
   if (linker !== undefined) project.write('.yarnrc.yml', `nodeLinker: ${linker}\n`);
   project.run(`${add} ./${CLIENT}`);
   if (manager === 'pnpm') project.write('pnpm-workspace.yaml', blockOf('yaml'));
@@ -133,9 +131,8 @@ test.for<{ manager: Manager; node: 'own' | 'image'; linker?: string }>([
   const doctor = project.run(`${holdfast} doctor --port 0`);
   const { url, log } = await project.serve(holdfast);
   expect(log).not.toMatch(/WARN|ERROR|"level":"(warn|error)"/);
-  expect(doctor).not.toMatch(/no build is installed|Cannot find/);
-  expect(/^ok +machine\.front/m.test(doctor), doctor + log).toBe(!log.includes('serving with node:http'));
-  if (node === 'image') expect(doctor).toMatch(/^ok +machine\.front/m);
+  expect(log).not.toContain('serving with node:http');
+  expect(doctor).toMatch(/^ok +machine\.front/m);
   expect(project.run(`${holdfast} run --url ${url} command -- echo granted`)).toMatch(/^granted$/m);
   expect((await fetch(`${url}/console`)).status).toBe(200);
   project.write('program.mjs', programFor(url));
@@ -144,7 +141,7 @@ test.for<{ manager: Manager; node: 'own' | 'image'; linker?: string }>([
 });
 
 test("on Bun's own runtime, the start and the doctor say that the server is untested", async () => {
-  const project = await newProject('Bun', 'own');
+  const project = await newProject('Bun');
   project.run(`bun add ./${SERVER}`);
   const command = `'${(await provideTool('bun')).path}' node_modules/holdfast/dist/cli/main.js`;
   expect(project.run(`${command} doctor --port 0`)).toMatch(/^warn +machine\.front.*on Bun.*untested/m);
@@ -154,7 +151,7 @@ test("on Bun's own runtime, the start and the doctor say that the server is unte
 });
 
 test("npm 12 builds from a Git URL with the page's flag", async () => {
-  const project = await newProject('npm 12', 'image');
+  const project = await newProject('npm 12');
   const [command] = /^npm install .*REPOSITORY_URL.*$/m.exec(PAGE)!;
   project.run(command.replace('git+$REPOSITORY_URL', repository));
   expect(project.run('npx --no -- holdfast --version')).toContain(VERSION);
@@ -165,7 +162,7 @@ test.for<[Manager, string]>([
   ['Bun', ''],
 ])('%s %s skips the build from a Git URL, and the command says so', async ([manager, flags]) => {
   const { add, holdfast } = MANAGERS[manager];
-  const project = await newProject(manager, 'image');
+  const project = await newProject(manager);
   project.run(`${add} ${flags} ${repository}`);
   expect(project.attempt(`${holdfast} serve`)).toEqual({
     status: 69,
@@ -174,7 +171,7 @@ test.for<[Manager, string]>([
 });
 
 test('Bun fails to install from a Git URL if it may run the build', async () => {
-  const project = await newProject('Bun', 'own');
+  const project = await newProject('Bun');
   project.addToManifest({ trustedDependencies: ['holdfast'] });
   expect(project.attempt(`bun add ${repository}`)).toEqual({
     status: 1,

@@ -3,7 +3,6 @@ import type { Binary } from '../../src/cli/dev/programs/provisioner.ts';
 import { type ProgramName, provideProgram } from '../../src/cli/dev/programs/table.ts';
 import { providePorcupine } from '../../harness/proofs/porcupine.ts';
 import { LATEST_RELEASE, provideRelease } from '../../harness/servers/release.ts';
-import { serverRuntime } from '../../harness/servers/runtime.ts';
 import { installJavaInCi } from '../../harness/servers/programs/apt.ts';
 import { buildJavaProgram, JAVA_DRIVER, provideJdk } from '../../harness/servers/programs/java.ts';
 import {
@@ -52,7 +51,7 @@ const tools = (...names: ToolName[]): Need[] => names.map((name) => () => provid
 const ARCHIVE: Need[] = ['KAFKA_SERVER', 'POSTGRES_SERVER', ...programs('s3')];
 
 export const NEEDS: readonly (readonly [paths: RegExp, needs: readonly Need[]])[] = [
-  [/\.(etcd|redis|audit|tools|bench|clients|network)\./, [serverRuntime, 'ETCD']],
+  [/\.(etcd|redis|audit|tools|bench|clients|network)\./, ['ETCD']],
   [/\.etcd\./, ['HAPROXY', 'REDIS_SERVER', 'PORCUPINE']],
   [/\.(redis|bench)\./, ['REDIS_SERVER']],
   [/\.audit\./, [...ARCHIVE, 'PORCUPINE']],

@@ -4,7 +4,6 @@ import { once } from 'node:events';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ROOT, temporaryFolder } from '../../harness/servers/holdfast.ts';
-import { provideImageNode } from '../../harness/servers/programs/node.ts';
 import type { Level, TestFile } from './file-name.ts';
 import type { FileResult } from './reporter.ts';
 import type { Stage } from './stages.ts';
@@ -35,8 +34,7 @@ export async function runStage(stage: Stage, files: readonly TestFile[], isPart:
     const npm = stage.script === 'test' ? ['npm', 'test'] : ['npm', 'run', stage.script];
     return runTests([...npm, '--', ...(isPart ? paths : [])], paths, env, limitMs);
   }
-  const node = stage.isOnImageNode ? (await provideImageNode()).path : process.execPath;
-  return runTests([node, VITEST, 'run', ...paths], paths, env, limitMs);
+  return runTests([process.execPath, VITEST, 'run', ...paths], paths, env, limitMs);
 }
 
 /** Runs a vitest command. Each of the `expected` files that has no result counts as one failure. */

@@ -21,8 +21,6 @@ export interface Stage {
   readonly kinds?: readonly Kind[];
   /** It runs these files of other stages again, in a different way. */
   readonly repeats?: (file: TestFile) => boolean;
-  /** The test runner itself runs on the image's Node, for tests that have the listener in their own process. */
-  readonly isOnImageNode?: true;
   /** It is printed when the stage starts. */
   readonly env?: () => Record<string, string>;
 }
@@ -62,17 +60,16 @@ export const STAGES: readonly Stage[] = [
   {
     name: 'test',
     level: 'ci',
-    purpose: "the README's test command, on this Node",
+    purpose: "the README's test command",
     script: 'test',
     kinds: ['unit', 'process'],
   },
   {
-    name: 'uws',
+    name: 'node-listener',
     level: 'ci',
-    purpose: "the listener's unit tests, on the image's Node with uWebSockets.js",
+    purpose: "the listener's unit tests, with node:http",
     repeats: ({ usesFront, kind }) => usesFront && kind === 'unit',
-    isOnImageNode: true,
-    env: () => ({ HOLDFAST_TEST_FRONT: 'uws' }),
+    env: () => ({ HOLDFAST_TEST_FRONT: 'node' }),
   },
   ...stagesOfKinds('ci'),
   ...stagesOfKinds('full'),

@@ -37,8 +37,6 @@ process.once('exit', () => rmSync(scratch, { recursive: true, force: true, maxRe
 for (const signal of ['SIGINT', 'SIGTERM'] as const)
   process.once(signal, () => process.exit(128 + constants.signals[signal]));
 const usersEnv = { ...process.env };
-// npm installs the native modules for the Node that runs it.
-process.env['HOLDFAST_TEST_NODE'] = process.execPath;
 
 /** Announces a step, and returns an empty folder for it. */
 function step(title: string): string {

@@ -14,7 +14,6 @@ import { ROOT } from '../../../harness/servers/holdfast.ts';
 import { buildJavaProgram, JAVA_LOAD, provideJdk } from '../../../harness/servers/programs/java.ts';
 import { provideGo } from '../../../harness/servers/programs/languages.ts';
 import { startDurableRedis } from '../../../harness/servers/redis.ts';
-import { serverRuntime } from '../../../harness/servers/runtime.ts';
 import { compare, type Compared, type Metrics } from '../../runner/interleave.ts';
 import { number, runScenario, scenarioCommand } from '../../runner/scenario.ts';
 import { startSystem } from '../../system/system.ts';
@@ -47,7 +46,7 @@ const HERE = join(ROOT, 'bench/alternatives/clients');
 const GO_LOAD = join(ROOT, 'build/clients/go-load');
 
 async function buildTypeScript(): Promise<string[]> {
-  return [(await serverRuntime()).node, fileURLToPath(new URL('./load.ts', import.meta.url))];
+  return [process.execPath, fileURLToPath(new URL('./load.ts', import.meta.url))];
 }
 
 async function buildGo(): Promise<string[]> {

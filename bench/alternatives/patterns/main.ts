@@ -10,7 +10,6 @@ import { aligned } from '../../../loadtest/report/text.ts';
 import { printToStderr as say } from '../../../src/cli/dev/programs/provide.ts';
 import type { Cluster } from '../../../harness/servers/cluster.ts';
 import { startDurableRedis } from '../../../harness/servers/redis.ts';
-import { serverRuntime } from '../../../harness/servers/runtime.ts';
 import { recordsText, recordText } from '../../../loadtest/report/report.ts';
 import { median, mediansOf, sum } from '../../../loadtest/results/statistics.ts';
 import { interleave } from '../../runner/interleave.ts';
@@ -91,8 +90,7 @@ async function start(library: LibraryName, cluster: Cluster, setup: Setup = { pr
 }
 
 async function measureInChild(task: LoopTask | GrowthTask, timeout: number): Promise<object> {
-  const { node } = await serverRuntime();
-  const running = promisify(execFile)(node, [CHILD, JSON.stringify(task)], { timeout });
+  const running = promisify(execFile)(process.execPath, [CHILD, JSON.stringify(task)], { timeout });
   running.child.stderr!.on('data', (text: string) => process.stderr.write(text));
   return JSON.parse((await running).stdout) as object;
 }

@@ -14,7 +14,6 @@ import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
 import { ROOT } from '../../../harness/servers/holdfast.ts';
 import { chained } from '../../../harness/servers/audit-events.ts';
 import { startPostgres } from '../../../harness/servers/postgres.ts';
-import { serverRuntime } from '../../../harness/servers/runtime.ts';
 import { CoresSampler } from '../../system/cores.ts';
 import { number, runScenario, scenarioCommand } from '../../runner/scenario.ts';
 import { startKafka } from '../../system/audit-lag.ts';
@@ -93,8 +92,7 @@ await runScenario(command, async (cluster) => {
 
   const metrics = `127.0.0.1:${(await freePorts(1))[0]}`;
   const args = ['audit', 'sink', '--kafka', kafka.address, '--postgres', postgres.url, '--metrics', metrics];
-  const { node } = await serverRuntime();
-  const sink = spawn(node, [...process.execArgv, join(ROOT, 'dist', 'cli', 'main.js'), ...args], {
+  const sink = spawn(process.execPath, [...process.execArgv, join(ROOT, 'dist', 'cli', 'main.js'), ...args], {
     stdio: 'inherit',
   });
   killAtExit(sink);

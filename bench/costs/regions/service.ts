@@ -13,7 +13,7 @@ import { recommendedFlags } from '../../../src/cli/dev/servers/etcd.ts';
 import { provideProgram } from '../../../src/cli/dev/programs/table.ts';
 import { Holdfast, type HoldfastOptions } from '../../../src/client/index.ts';
 import { pause, ROOT } from '../../../harness/servers/holdfast.ts';
-import { serverRuntime } from '../../../harness/servers/runtime.ts';
+import { TEST_FRONT } from '../../../harness/servers/front.ts';
 import { sumOf } from '../../system/scrape.ts';
 import { addressOf, Network, REGIONS, type Region } from './network.ts';
 import { until } from '../../../harness/patience.ts';
@@ -28,7 +28,6 @@ const HTTP_PORT = 7420;
 const PLAIN_HTTP_PORT = 7421;
 const READY_MS = 90_000;
 const STOP_MS = 5_000;
-const { node, front } = await serverRuntime();
 const MAIN = 'dist/cli/main.js';
 const RIGHTS = ['lock', 'read', 'admin'].flatMap((right) => ['--right', right]);
 
@@ -294,7 +293,7 @@ export class RegionalService {
     const own = ['--host', '0.0.0.0', '--port', String(port), '--data', this.path(`${region}-${name}`)];
     const main = join(this.programs[REGIONS.indexOf(region)] ?? this.programs[0], MAIN);
     const args = [main, 'serve', ...own, '--keys', this.path('keys.yaml'), '--workers', '1', ...more];
-    this.launch(region, name, [node, ...args, '--front', front]);
+    this.launch(region, name, [process.execPath, ...args, '--front', TEST_FRONT]);
   }
 
   private launch(region: Region, name: string, program: readonly string[]): void {

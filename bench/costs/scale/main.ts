@@ -14,7 +14,6 @@ import { join } from 'node:path';
 import { machine } from '../../../loadtest/report/machine.ts';
 import { printToStderr as say } from '../../../src/cli/dev/programs/provide.ts';
 import type { Cluster } from '../../../harness/servers/cluster.ts';
-import { serverRuntime } from '../../../harness/servers/runtime.ts';
 import { DIMENSIONS } from './dimensions.ts';
 import { fit } from './fit.ts';
 import { medians } from './medians.ts';
@@ -92,7 +91,7 @@ async function measure(
   for (const dimension of dimensions) await runner.run(dimension, options.runs);
   return {
     at: new Date().toISOString(),
-    machine: machine(cluster.folder, (await serverRuntime()).node),
+    machine: machine(cluster.folder),
     ...{ cores: cpus().length, seconds: settings.seconds, runs: options.runs, isQuick },
     ...{ samples: runner.samples, failures: runner.failures },
   };

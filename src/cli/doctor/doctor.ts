@@ -67,7 +67,7 @@ async function* examine(flags: Flags, offline: boolean): AsyncGenerator<readonly
     // The remaining checks could crash as the server would.
     if (shortages.length > 0) return;
     yield [
-      checkFront(settings.front),
+      checkFront(settings),
       ...checkResources(readResources(settings.memoryLimitBytes), settings.workers),
     ];
     const { findings: occupied, isFolderFree } = await checkRunning(

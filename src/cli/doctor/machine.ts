@@ -1,6 +1,6 @@
 /** Checks what this machine or container gives to the server: front end, open files, CPU and memory. */
 import { availableParallelism } from 'node:os';
-import { loadUwsBuild } from '../../api/transports/listeners/load-uws.ts';
+import { loadUws, REBOUND } from '../../api/transports/listeners/load-uws.ts';
 import { cpuQuota } from '../../platform/resources/cgroups.ts';
 import { systemMemoryBytes } from '../../platform/resources/memory-limit.ts';
 import type { Settings } from '../../platform/config/settings.ts';
@@ -24,12 +24,13 @@ export interface Resources {
   readonly memoryBytes: number;
 }
 
-export function checkFront(front: Settings['front']): Finding {
+export function checkFront({ front, data }: Settings): Finding {
   const check = new Check('machine.front');
   if (front === 'node') return check.ok('node:http, as configured');
   try {
-    const { source, isOfficial, failures } = loadUwsBuild();
-    const message = `uWebSockets.js from ${source}, ${isOfficial ? 'an official release' : "a third party's copy"}`;
+    const { source, isOfficial, isRebound, failures } = loadUws(data);
+    const origin = isOfficial ? 'an official release' : "a third party's copy";
+    const message = `uWebSockets.js from ${source}, ${origin}${isRebound ? `, loaded ${REBOUND}` : ''}`;
     if (failures.length === 0) return check.ok(message);
     return check.warn(
       `${message}, because of ${failures.join('; ')}`,

@@ -8,5 +8,5 @@ export function newListener(
   handler: RequestHandler = (response) => void response.close(),
   certificate?: Certificate,
 ): Listener {
-  return chooseListener(TEST_FRONT, handler, certificate).listener;
+  return chooseListener({ front: TEST_FRONT, data: '.' }, handler, certificate).listener;
 }

@@ -20,13 +20,10 @@ import { postgresMissing } from '../../servers/missing/postgres.ts';
 import { startPostgres } from '../../../harness/servers/postgres.ts';
 import { type S3Server, startS3 } from '../../../harness/servers/s3.ts';
 import { chained, eventOf, textOf } from '../../../harness/servers/audit-events.ts';
-import { serverRuntime } from '../../../harness/servers/runtime.ts';
 import { Entries } from '../entries.ts';
 import { S3Proxy } from './s3-proxy.ts';
 import { batchOf } from '../entries.ts';
 import { until } from '../../../harness/patience.ts';
-
-const { node } = await serverRuntime();
 
 const PASSWORD = 'only-for-tests';
 const WAIT = { timeout: 100_000, interval: 50 };
@@ -38,7 +35,7 @@ class Sink {
 
   constructor(folder: string, kafka: string, settings: Readonly<Record<string, string>>) {
     const args = ['audit', 'sink', '--kafka', kafka];
-    this.process = spawn(node, [join(ROOT, 'dist/cli/main.js'), ...args], {
+    this.process = spawn(process.execPath, [join(ROOT, 'dist/cli/main.js'), ...args], {
       cwd: folder,
       env: { PATH: process.env['PATH'], ...settings },
       stdio: ['ignore', 'pipe', 'pipe'],

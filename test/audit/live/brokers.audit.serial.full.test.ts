@@ -20,7 +20,6 @@ import { kafkaMissing } from '../../servers/missing/kafka.ts';
 import { postgresMissing } from '../../servers/missing/postgres.ts';
 import { startPostgres } from '../../../harness/servers/postgres.ts';
 import { Processes } from '../../../harness/servers/processes.ts';
-import { serverRuntime } from '../../../harness/servers/runtime.ts';
 import { bySlot } from '../trail-cluster.ts';
 
 const WAIT = { timeout: 150_000, interval: 500 };
@@ -61,7 +60,7 @@ async function startSink(postgresUrl: string): Promise<void> {
   const metrics = `127.0.0.1:${(await freePorts(1))[0]}`;
   const args = [join(ROOT, 'dist/cli/main.js'), ...fromGuide(/^holdfast (audit sink [^#\n]*)/m)];
   const env = { ...process.env, HOLDFAST_POSTGRES: postgresUrl, HOLDFAST_METRICS: metrics };
-  const sink = spawn((await serverRuntime()).node, args, { env });
+  const sink = spawn(process.execPath, args, { env });
   for (const stream of [sink.stdout, sink.stderr])
     stream.on('data', (text: Buffer) => (sinkOutput += String(text)));
   stops.push(() => sink.kill('SIGKILL'));

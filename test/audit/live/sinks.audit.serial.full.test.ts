@@ -17,11 +17,8 @@ import { TestKafka, WITH_ACLS } from '../../../harness/servers/kafka.ts';
 import { postgresMissing } from '../../servers/missing/postgres.ts';
 import { startPostgres } from '../../../harness/servers/postgres.ts';
 import { chained } from '../../../harness/servers/audit-events.ts';
-import { serverRuntime } from '../../../harness/servers/runtime.ts';
 import { batchOf } from '../entries.ts';
 import { until } from '../../../harness/patience.ts';
-
-const { node } = await serverRuntime();
 
 const PARTITIONS = 6;
 const WAIT = { timeout: 100_000, interval: 100 };
@@ -81,7 +78,7 @@ describe.skipIf(kafkaMissing || postgresMissing)('several sinks', () => {
       '--metrics',
       metrics,
     ];
-    const started = spawn(node, [join(ROOT, 'dist/cli/main.js'), ...args], { cwd: folder.path });
+    const started = spawn(process.execPath, [join(ROOT, 'dist/cli/main.js'), ...args], { cwd: folder.path });
     const sink = { process: started, metrics, output: '' };
     for (const stream of [started.stdout, started.stderr])
       stream.setEncoding('utf8').on('data', (text: string) => (sink.output += text));

@@ -5,11 +5,9 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
 import { ROOT } from '../../../harness/servers/holdfast.ts';
-import { serverRuntime } from '../../../harness/servers/runtime.ts';
+import { TEST_FRONT } from '../../../harness/servers/front.ts';
 import { until } from '../../../harness/patience.ts';
 import { expect } from 'vitest';
-
-const { node, front } = await serverRuntime();
 
 /** The port of `up` itself, and those of its processes, which follow it. */
 const NEIGHBOURS = 6;
@@ -49,8 +47,8 @@ export class Up {
     const main = join(ROOT, 'dist', 'cli', 'main.js');
     // The environment names the etcd and HAProxy that the setup found.
     const args = [main, 'up', '--port', String(port), '--data', 'up', ...more];
-    const env = { ...process.env, ...OWN_SERVERS, HOLDFAST_FRONT: front };
-    this.child = spawn(node, args, { cwd: folder, env, stdio: ['ignore', 'pipe', 'pipe'] });
+    const env = { ...process.env, ...OWN_SERVERS, HOLDFAST_FRONT: TEST_FRONT };
+    this.child = spawn(process.execPath, args, { cwd: folder, env, stdio: ['ignore', 'pipe', 'pipe'] });
     for (const stream of [this.child.stdout!, this.child.stderr!]) {
       stream.setEncoding('utf8').on('data', (text: string) => (this.output += text));
     }

@@ -25,14 +25,13 @@ import { prefixEnd, type ShardStore } from '../../../src/storage/store.ts';
 import { HttpClient } from '../../e2e/http.ts';
 import { until } from '../../../harness/patience.ts';
 import { HoldfastServer, ROOT, startHoldfast, temporaryFolder } from '../../../harness/servers/holdfast.ts';
-import { serverRuntime } from '../../../harness/servers/runtime.ts';
+import { TEST_FRONT } from '../../../harness/servers/front.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
 import { doctor, matching } from './report.ts';
 import { prepareTwoShards } from '../../two-shards.ts';
 
-const { node, front } = await serverRuntime();
-/** Node itself just starts with it. After version 20, the 512 MiB that V8 reserves for code count as data. */
-const LOW_DATA_KIB = String(spawnSync(node, ['--version']).stdout).startsWith('v20.') ? 250_000 : 800_000;
+/** Node itself just starts with it. The 512 MiB that V8 reserves for code count as data. */
+const LOW_DATA_KIB = 800_000;
 
 /** Changes a copy of a stopped server's data folder, and may return flags. */
 type Fault = (data: string) => string[] | void | Promise<string[] | void>;
@@ -357,7 +356,10 @@ describe.skipIf(etcdMissing)('doctor and serve', () => {
       at('waiting'),
       ...shards!,
     ];
-    const server = new HoldfastServer(spawn(node, args, { env: { HOLDFAST_FRONT: front } }), 0);
+    const server = new HoldfastServer(
+      spawn(process.execPath, args, { env: { HOLDFAST_FRONT: TEST_FRONT } }),
+      0,
+    );
     onTestFinished(() => server.kill());
     const warningsOf = ({ endpoints }: EtcdCluster): number =>
       server.output.split(`${endpoints[0]} rejects requests`).length - 1;
@@ -382,11 +384,11 @@ describe.skipIf(etcdMissing)('doctor and serve', () => {
       const env = {
         PATH: process.env['PATH'],
         DATA: data,
-        HOLDFAST_FRONT: front,
+        HOLDFAST_FRONT: TEST_FRONT,
         WITHOUT_UWS: JSON.stringify(join(ROOT, 'test/cli/without-uws.cjs')),
       };
       const run = (command: string): HoldfastServer => {
-        const words = [...shell, node, join(ROOT, 'dist/cli/main.js'), command, ...args];
+        const words = [...shell, process.execPath, join(ROOT, 'dist/cli/main.js'), command, ...args];
         const child = new HoldfastServer(spawn(program, words, { cwd: folder.path, env }), 0);
         onTestFinished(() => child.kill());
         return child;

@@ -8,7 +8,7 @@ import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
 import { PROVISION_MS } from '../../../harness/servers/etcd.ts';
 import { ROOT, temporaryFolder } from '../../../harness/servers/holdfast.ts';
-import { serverRuntime } from '../../../harness/servers/runtime.ts';
+import { TEST_FRONT } from '../../../harness/servers/front.ts';
 import { holdfast } from '../../cli/command.ts';
 import { HttpClient } from '../http.ts';
 import { Stage } from '../stores.ts';
@@ -72,8 +72,13 @@ test.each(['pretty', 'json'])('the service goes on when nobody reads its output 
   const folder = await temporaryFolder();
   const [port] = await freePorts(1);
   const flags = ['--port', String(port), '--data', join(folder.path, 'data'), '--log', log];
-  const { node, front } = await serverRuntime();
-  const child = spawn(node, [join(ROOT, 'dist/cli/main.js'), 'serve', '--front', front, ...flags]);
+  const child = spawn(process.execPath, [
+    join(ROOT, 'dist/cli/main.js'),
+    'serve',
+    '--front',
+    TEST_FRONT,
+    ...flags,
+  ]);
   const ended = new Promise((resolve) => child.once('exit', resolve));
   child.stdout.destroy();
   child.stderr.destroy();

@@ -17,7 +17,6 @@ import { TestKafka } from '../../../harness/servers/kafka.ts';
 import { startPostgres } from '../../../harness/servers/postgres.ts';
 import { ManagedProcess, type Processes } from '../../../harness/servers/processes.ts';
 import { startRedis } from '../../../harness/servers/redis.ts';
-import { serverRuntime } from '../../../harness/servers/runtime.ts';
 import { type Certificate, Secrets } from './secrets.ts';
 
 export class Deployment {
@@ -94,7 +93,7 @@ export class Deployment {
   async startSink(): Promise<void> {
     const command = [join(ROOT, 'dist', 'cli', 'main.js'), 'audit', 'sink'];
     const flags = ['--kafka', this.kafka.address, '--postgres', this.postgres.url];
-    const child = spawn((await serverRuntime()).node, [...command, ...flags], { cwd: this.cluster.folder });
+    const child = spawn(process.execPath, [...command, ...flags], { cwd: this.cluster.folder });
     killAtExit(child);
     this.sink = new HoldfastServer(child, 0);
     this.record('sink', this.sink);

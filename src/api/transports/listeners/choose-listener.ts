@@ -3,13 +3,13 @@ import type { Certificate } from '../../../platform/config/certificate.ts';
 import type { Settings } from '../../../platform/config/settings.ts';
 import { UnsupportedSystem } from '../../../platform/errors.ts';
 import type { Listener, RequestHandler } from './listener.ts';
-import { loadUws } from './load-uws.ts';
+import { loadUws, REBOUND } from './load-uws.ts';
 import { NodeListener } from './node-listener.ts';
 import { UwsListener } from './uws-listener.ts';
 
 export interface ChosenListener {
   readonly listener: Listener;
-  /** A log message, set if the slower listener was chosen. */
+  /** A log message, unless uWebSockets.js was loaded as it is installed. */
   readonly notice?: string;
 }
 
@@ -18,13 +18,17 @@ export interface ChosenListener {
  * @throws UnsupportedSystem when `front` is `uws` and uWebSockets.js does not load
  */
 export function chooseListener(
-  front: Settings['front'],
+  { front, data }: Pick<Settings, 'front' | 'data'>,
   handler: RequestHandler,
   certificate: Certificate | undefined,
 ): ChosenListener {
   let reason = 'the setting front is node; with auto, the faster uWebSockets.js is used where it loads';
   try {
-    if (front !== 'node') return { listener: new UwsListener(loadUws(), handler, certificate) };
+    if (front !== 'node') {
+      const { uws, isRebound } = loadUws(data);
+      const listener = new UwsListener(uws, handler, certificate);
+      return isRebound ? { listener, notice: `serving with uWebSockets.js, ${REBOUND}` } : { listener };
+    }
   } catch (error) {
     if (front === 'uws' || !(error instanceof UnsupportedSystem)) throw error;
     reason = `the faster ${error.message}`;

@@ -3,15 +3,20 @@
  * C library. These builds are tried in order:
  *
  *   1. an official release that the user has installed, here or in a project above
- *   2. the package @uwsjs/core, which needs glibc 2.38 or newer on Linux
+ *   2. the package @uwsjs/core
+ *
+ * On Linux, their binaries ask for glibc 2.38, but work with 2.36 after a small change (`rebind-glibc.ts`).
  */
 import { readFileSync } from 'node:fs';
-import { createRequire } from 'node:module';
+import { createRequire, Module } from 'node:module';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type * as UwsModule from 'uWebSockets.js';
 import { UnsupportedSystem } from '../../../platform/errors.ts';
 import { LIMITS } from '../../../platform/limits.ts';
+import { loadPrivateAddon } from './private-addon.ts';
+import { libraryNeedingNewerGlibc, rebindToOlderGlibc } from './rebind-glibc.ts';
 
 export type Uws = typeof UwsModule;
 
@@ -20,6 +25,8 @@ export interface UwsBuild {
   /** The package that it came from, as `name@version`. */
   readonly source: string;
   readonly isOfficial: boolean;
+  /** Whether a changed copy of its binary was loaded. */
+  readonly isRebound: boolean;
   /** Why installed builds with a higher priority did not load. */
   readonly failures: readonly string[];
 }
@@ -39,16 +46,17 @@ const require = createRequire(import.meta.url);
 const { platform, arch, versions, version } = process;
 const OFFICIAL = 'uWebSockets.js';
 const ADVICE =
-  'it needs Node 26 with glibc 2.38 (Debian 13, Ubuntu 24.04), ' +
+  'it needs Node 26 with glibc 2.36 (Debian 12, Ubuntu 24.04), ' +
   'and an install with optional dependencies on that version of Node (npm ci)';
 
-/** @throws UnsupportedSystem when no build loads */
-export function loadUws(): Uws {
-  return loadUwsBuild().uws;
-}
+/** Explains `isRebound`, for the log and `doctor`. */
+export const REBOUND = 'as a private copy that is adapted to a glibc older than 2.38';
 
-/** @throws UnsupportedSystem when no build loads */
-export function loadUwsBuild(): UwsBuild {
+/**
+ * @param dataFolder takes the changed copy of the binary, if the temporary folder can't
+ * @throws UnsupportedSystem when no build loads
+ */
+export function loadUws(dataFolder = '.'): UwsBuild {
   // Bun reports a version of Node, but can't load modules that are built for Node's JavaScript engine.
   if (versions['bun'] !== undefined)
     throw new UnsupportedSystem(
@@ -60,12 +68,7 @@ export function loadUwsBuild(): UwsBuild {
   for (const candidate of candidates()) {
     const source = `${candidate.name}@${candidate.version}`;
     try {
-      return {
-        uws: require(candidate.entry) as Uws,
-        source,
-        isOfficial: candidate.name === OFFICIAL,
-        failures,
-      };
+      return { ...load(candidate, dataFolder), source, isOfficial: candidate.name === OFFICIAL, failures };
     } catch (error) {
       // The packages put a paragraph of general advice before the cause.
       const [cause] = (error as Error).message.split('\n\n').at(-1)!.split('\n');
@@ -77,6 +80,29 @@ export function loadUwsBuild(): UwsBuild {
   throw new UnsupportedSystem(
     `${OFFICIAL} does not load on Node ${version} (${system}): ${causes}; ${ADVICE}`,
   );
+}
+
+function load({ entry }: Candidate, dataFolder: string): Pick<UwsBuild, 'uws' | 'isRebound'> {
+  try {
+    return { uws: require(entry) as Uws, isRebound: false };
+  } catch (error) {
+    const binary = libraryNeedingNewerGlibc((error as Error).message);
+    if (binary === undefined) throw error;
+    // The package finds the copy in the cache, in place of its own binary.
+    require.cache[binary] = reboundModule(binary, dataFolder);
+    return { uws: require(entry) as Uws, isRebound: true };
+  }
+}
+
+function reboundModule(binary: string, dataFolder: string): Module {
+  try {
+    const exports = loadPrivateAddon(rebindToOlderGlibc(readFileSync(binary)), [tmpdir(), dataFolder]);
+    return Object.assign(new Module(binary), { filename: binary, loaded: true, exports });
+  } catch (cause) {
+    throw new Error(`it asks for glibc 2.38, and adapting a copy failed: ${(cause as Error).message}`, {
+      cause,
+    });
+  }
 }
 
 function candidates(): Candidate[] {
