@@ -19,8 +19,8 @@ import { provide, type Binary } from '../../src/cli/dev/programs/provisioner.ts'
 import { cached } from '../../src/cli/dev/programs/sources.ts';
 import { ROOT } from './holdfast.ts';
 
-/** 0.12.0, the only release that tests build. test/e2e/releases/stored has what earlier ones stored. */
-export const LATEST_RELEASE = '386bde95';
+/** 0.13.0, the only release that tests build. test/e2e/releases/stored has what earlier ones stored. */
+export const LATEST_RELEASE = '3ebe9a69';
 
 const ARCHIVE_BYTES_MAX = 256 * 1024 * 1024;
 
