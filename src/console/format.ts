@@ -19,9 +19,8 @@ export function lasted(ms: number, isLowerBound: boolean | undefined): string {
   return `${isLowerBound ? 'at least ' : ''}${duration(ms)}`;
 }
 
-/** The length of a wait, `ageMs` after it was reported. */
-export function waited({ waitedMs, waitedAtLeast }: Waiter, ageMs: number): string {
-  return waitedMs === undefined ? 'reconnecting' : lasted(waitedMs + ageMs, waitedAtLeast);
+export function waited({ waitedMs, waitedAtLeast }: Waiter): string {
+  return waitedMs === undefined ? 'reconnecting' : lasted(waitedMs, waitedAtLeast);
 }
 
 function pair(ms: number, large: number, largeName: string, small: number, smallName: string): string {

@@ -5,7 +5,7 @@ import type { Caller, Key, Quota } from '../../protocol/responses.ts';
 import type { Live } from '../state/live.ts';
 import { Loaded, Name, Owner, Table } from '../parts.tsx';
 import { linkTo } from '../route.ts';
-import { request } from '../state/service.ts';
+import { type Rejection, request } from '../state/service.ts';
 import { count, moment } from '../format.ts';
 
 export function AccessPage({ live }: { readonly live: Live<Caller> }) {
@@ -85,6 +85,10 @@ function Limits({ caller: { requestsPerSecond, burst = 0, quotas } }: { readonly
   );
 }
 
+/** The service doesn't tell these cases apart, so that nobody can probe for the ids of others. */
+const NOT_YOURS =
+  'You have no session with this id. It has ended, has never existed, or belongs to another principal, who alone can look it up.';
+
 /** Session ids are secrets, so sessions can't be listed, and the id is sent in a header. */
 function SessionSearch() {
   const [id, setId] = useState('');
@@ -95,7 +99,7 @@ function SessionSearch() {
     setFound(
       await request<Session>('sessions', 'GET', undefined, { 'Holdfast-Session-Id': id.trim() }).then(
         (session) => ({ ...session, endsAt: Date.now() + session.expiresInMs }),
-        (error: Error) => error.message,
+        (error: Rejection) => (error.code === 'session_ended' ? NOT_YOURS : error.message),
       ),
     );
   };

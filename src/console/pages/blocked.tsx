@@ -4,7 +4,7 @@ import { useState } from 'preact/hooks';
 import type { Cycle, WaitedLock, Waits } from '../../protocol/responses.ts';
 import { counted, lasted, waited } from '../format.ts';
 import { Empty, Incomplete, Loaded, LockLink, Name, Owner, Principal, Table } from '../parts.tsx';
-import { elapsedMs, useLive, useNow } from '../state/live.ts';
+import { useLive } from '../state/live.ts';
 import { requestShared } from '../state/service.ts';
 
 const EVERY_MS = 3_000;
@@ -14,7 +14,6 @@ export function Blocked() {
   const [withStandbys, setWithStandbys] = useState(false);
   const path = `waits?limit=${ROWS_MAX}&standbys=${withStandbys}`;
   const live = useLive(path, (age) => requestShared<Waits>(path, age), EVERY_MS);
-  const ageMs = elapsedMs(live, useNow());
   return (
     <section aria-label="Who blocks whom">
       <Loaded live={live} what="the waits">
@@ -23,7 +22,7 @@ export function Blocked() {
             {waits.cycles.map((cycle) => (
               <Deadlock key={JSON.stringify(cycle)} cycle={cycle} />
             ))}
-            {waits.locks.length > 0 && <WaitTable waits={waits} ageMs={ageMs} />}
+            {waits.locks.length > 0 && <WaitTable waits={waits} />}
             {waits.locks.length + waits.missing.length === 0 && <Empty>Nobody is blocked.</Empty>}
             <Incomplete missing={waits.missing} what="The list of waits" />
           </>
@@ -57,12 +56,12 @@ function Deadlock({ cycle: { owners, locks } }: { readonly cycle: Cycle }) {
   );
 }
 
-function WaitTable({ waits, ageMs }: { readonly waits: Waits; readonly ageMs: number }) {
+function WaitTable({ waits }: { readonly waits: Waits }) {
   return (
     <>
       <Table caption="Longest waits" columns={['Waiter', '#Waits', 'For', 'Held by', '#Since']}>
         {waits.locks.map((lock) => (
-          <WaitRow key={lock.name} lock={lock} ageMs={ageMs} />
+          <WaitRow key={lock.name} lock={lock} />
         ))}
       </Table>
       {waits.truncated && <p class="quiet">More locks have waiters. Choose “With waiters” to list them.</p>}
@@ -71,7 +70,7 @@ function WaitTable({ waits, ageMs }: { readonly waits: Waits; readonly ageMs: nu
 }
 
 /** One row for each lock, so that a long queue doesn't hide the other locks. */
-function WaitRow({ lock, ageMs }: { readonly lock: WaitedLock; readonly ageMs: number }) {
+function WaitRow({ lock }: { readonly lock: WaitedLock }) {
   const [first] = lock.waiters;
   const holder = lock.holders.at(0);
   const unnamed = lock.holderCount > 0 ? 'changing hands' : 'nobody';
@@ -83,7 +82,7 @@ function WaitRow({ lock, ageMs }: { readonly lock: WaitedLock; readonly ageMs: n
         {first.standby && <span class="quiet"> standby</span>}
         {lock.queueLength > 1 && <span class="quiet"> and {counted(lock.queueLength - 1, 'other')}</span>}
       </th>
-      <td class="number">{waited(first, ageMs)}</td>
+      <td class="number">{waited(first)}</td>
       <td>
         <LockLink name={lock.name} />
       </td>
@@ -93,7 +92,7 @@ function WaitRow({ lock, ageMs }: { readonly lock: WaitedLock; readonly ageMs: n
         {lock.holderCount > 1 && <span class="quiet"> and {counted(lock.holderCount - 1, 'other')}</span>}
         {lock.delayEndsInMs !== undefined && <span class="quiet"> (lock delay)</span>}
       </td>
-      <td class="number">{holder && lasted(holder.heldMs + ageMs, holder.heldAtLeast)}</td>
+      <td class="number">{holder && lasted(holder.heldMs, holder.heldAtLeast)}</td>
     </tr>
   );
 }

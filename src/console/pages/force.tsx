@@ -56,6 +56,8 @@ export function ForceDialog({ name, holders, queueLength, onEnd }: ForceDialogPr
       <input
         id="reason"
         required
+        pattern=".*\S.*"
+        title="Spaces alone are no reason."
         autofocus
         autocomplete="off"
         value={reason}

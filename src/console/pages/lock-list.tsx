@@ -57,9 +57,9 @@ export function linkToView(view: ListView): string {
 }
 
 export function FoundLocks({ view }: { readonly view: ListView }) {
-  const { prefix, owner, cursor, sort, hasWaiters } = view;
+  const { prefix, owner, cursor, hasWaiters } = view;
   const list = useLive(
-    JSON.stringify([prefix, owner, cursor, sort === 'held', hasWaiters]),
+    JSON.stringify([prefix, owner, cursor, hasWaiters]),
     (age) => (hasWaiters ? findWaited : find)(view, age),
     hasWaiters ? WAITS_EVERY_MS : SEARCH_EVERY_MS,
     hasWaiters ? 'cheap' : 'costly',
@@ -168,14 +168,11 @@ function PartialNotice({ view, list: { locks, nextCursor } }: Omit<SectionProps,
 }
 
 /** Returns one section of the matching locks. */
-async function find({ prefix, owner, cursor, sort }: ListView, maxAgeS: number): Promise<Found> {
+async function find({ prefix, owner, cursor }: ListView, maxAgeS: number): Promise<Found> {
   const { items, nextCursor } = await readSection(cursor, async (parameters) => {
     const query = new URLSearchParams({ prefix, owner, sessionOwners: 'true', ...parameters });
     const list = await requestShared<LockList>(`locks?${query}`, maxAgeS);
-    return {
-      items: sort === 'held' ? await withHoldTimes(list.locks) : list.locks,
-      nextCursor: list.nextCursor,
-    };
+    return { items: list.locks, nextCursor: list.nextCursor };
   });
   return { locks: items.map((lock) => ({ ...lock, holders: withSessionOwners(lock) })), nextCursor };
 }
@@ -198,13 +195,6 @@ async function findWaited({ prefix, owner }: ListView, maxAgeS: number): Promise
       };
     });
   return { ...waits, locks };
-}
-
-/** A listing does not say for how long its locks have been held. */
-async function withHoldTimes(locks: readonly LockState[]): Promise<readonly LockState[]> {
-  if (locks.length === 0) return locks;
-  const states = new Map((await readStates(locks.map(({ name }) => name))).map((lock) => [lock.name, lock]));
-  return locks.map((lock) => ({ ...lock, ...states.get(lock.name) }));
 }
 
 /** Locks that can't be read at the moment are left out. */
@@ -243,7 +233,7 @@ function LockRow({ lock, known, ageMs, staleSince }: LockRowProps) {
         <Holders holders={holders} />
       </td>
       <td class="number">
-        {lock.heldMs !== undefined && lock.held && lasted(lock.heldMs + ageMs, lock.heldAtLeast)}
+        {lock.heldMs !== undefined && lock.held && lasted(lock.heldMs, lock.heldAtLeast)}
       </td>
       <td class="number">{oldest && <TimeLeft expiresInMs={oldest.expiresInMs} ageMs={ageMs} />}</td>
       <td class={lock.queueLength > 0 ? 'number warn' : 'number'}>{count(lock.queueLength)}</td>

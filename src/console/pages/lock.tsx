@@ -37,11 +37,11 @@ export function LockPage({ name, mayForce }: LockPageProps) {
       <Loaded live={state} what="the lock">
         {(value) => (
           <>
-            <Summary lock={value} ageMs={age} />
+            <Summary lock={value} />
             {value.held && (
               <HolderTable holders={holders} ageMs={age} onForce={mayForce ? setForced : undefined} />
             )}
-            {value.queueLength > 0 && <Queue lock={value} ageMs={age} />}
+            {value.queueLength > 0 && <Queue lock={value} />}
           </>
         )}
       </Loaded>
@@ -65,12 +65,12 @@ export function LockPage({ name, mayForce }: LockPageProps) {
   );
 }
 
-function Summary({ lock, ageMs }: { readonly lock: LockState; readonly ageMs: number }) {
+function Summary({ lock }: { readonly lock: LockState }) {
   const { held, heldMs, heldAtLeast, mode, limit, holders, queueLength, delayEndsInMs } = lock;
   const taken = holders.reduce((sum, { permits = 1 }) => sum + permits, 0);
   const ofLimit = limit === undefined ? '' : ` of ${count(limit)}`;
   const permits = taken === holders.length ? ofLimit : ` with ${count(taken)}${ofLimit} permits`;
-  const since = heldMs === undefined ? '' : ` for ${lasted(heldMs + ageMs, heldAtLeast)}`;
+  const since = heldMs === undefined ? '' : ` for ${lasted(heldMs, heldAtLeast)}`;
   const who = held
     ? `Held${since}, ${mode}${holders.length > 1 || limit ? `, by ${count(holders.length)}${permits}` : ''}`
     : 'Nobody holds it';
@@ -115,6 +115,7 @@ function HolderTable({ holders, ageMs, onForce }: HolderTableProps) {
   const columns = [
     'Owner',
     ...(hasPrincipals ? ['Principal'] : []),
+    '#Held for',
     '#Time left',
     '#Fencing token',
     'Metadata',
@@ -132,6 +133,7 @@ function HolderTable({ holders, ageMs, onForce }: HolderTableProps) {
               <Permits permits={holder.permits} />
             </th>
             {hasPrincipals && <PrincipalCell {...holder} />}
+            <td class="number">{holder.heldMs !== undefined && lasted(holder.heldMs, holder.heldAtLeast)}</td>
             <td class="number">
               <TimeLeft expiresInMs={holder.expiresInMs} ageMs={ageMs} />
             </td>
@@ -167,7 +169,7 @@ function HolderTable({ holders, ageMs, onForce }: HolderTableProps) {
   );
 }
 
-function Queue({ lock, ageMs }: { readonly lock: LockState; readonly ageMs: number }) {
+function Queue({ lock }: { readonly lock: LockState }) {
   const { waiters = [], queueLength } = lock;
   const more = queueLength - waiters.length;
   const hasPrincipals = waiters.some(({ principal }) => principal !== undefined);
@@ -190,7 +192,7 @@ function Queue({ lock, ageMs }: { readonly lock: LockState; readonly ageMs: numb
               {waiter.mode}
               <Permits permits={waiter.permits} />
             </td>
-            <td class="number">{waited(waiter, ageMs)}</td>
+            <td class="number">{waited(waiter)}</td>
           </tr>
         ))}
       </Table>

@@ -1,7 +1,8 @@
 /** The search for locks, the waits, the busiest locks, and the list of matches. */
+import { Fragment } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { BusyLock, Top } from '../../protocol/responses.ts';
-import { elapsedMs, useLive, useNow } from '../state/live.ts';
+import { useLive } from '../state/live.ts';
 import { isFiltered, type ListView, MODES, readView } from '../state/lock-list.ts';
 import { Empty, Holders, Incomplete, Loaded, LockLink, Since, Table } from '../parts.tsx';
 import { requestShared } from '../state/service.ts';
@@ -26,13 +27,15 @@ export function LocksPage({ query }: { readonly query: URLSearchParams }) {
       <h1>Locks</h1>
       <Search view={view} takesFocus={query.has('search')} onAgain={() => setSearches(searches + 1)} />
       {!isFiltered(view) && <Blocked />}
-      {!isFiltered(view) && (
-        <div class="pair">
-          <Ranking by="contention" />
-          <Ranking by="held" />
-        </div>
-      )}
-      <FoundLocks key={searches} view={view} />
+      <Fragment key={searches}>
+        {!isFiltered(view) && (
+          <div class="pair">
+            <Ranking by="contention" />
+            <Ranking by="held" />
+          </div>
+        )}
+        <FoundLocks view={view} />
+      </Fragment>
     </>
   );
 }
@@ -106,10 +109,9 @@ function Ranking({ by }: { readonly by: keyof typeof RANKINGS }) {
     everyMs,
     'costly',
   );
-  const ageMs = elapsedMs(top, useNow());
   const what = by === 'contention' ? 'the most contended locks' : 'the longest held locks';
   const show = ({ waited, heldMs, heldAtLeast }: BusyLock): string =>
-    by === 'contention' ? count(waited) : lasted(heldMs + ageMs, heldAtLeast);
+    by === 'contention' ? count(waited) : lasted(heldMs, heldAtLeast);
   return (
     <div>
       <Loaded live={top} what={what}>

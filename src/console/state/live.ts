@@ -24,8 +24,8 @@ const REST_MS_MAX = { cheap: 5_000, costly: 300_000 } as const;
 /** The rights of a caller seldom change. */
 const FORBIDDEN_REST_MS = 60_000;
 
-/** A report that is incomplete, as during a takeover, is soon read again. */
-const INCOMPLETE_REST_MS = 2_000;
+/** A report that has failed or is incomplete, as during a start or a takeover, is soon read again. */
+const RETRY_MS = 2_000;
 
 /** Data is out of date once its update has taken this long, although the response may still come. */
 const OVERDUE_MS = 4_000;
@@ -79,10 +79,10 @@ export function useLive<T>(
         id,
       }));
       const content = contentOf(response.value);
-      paceMs = content === last && !response.rejection ? Math.min(calmMs, paceMs * 2) : everyMs;
+      paceMs = content === last ? Math.min(calmMs, paceMs * 2) : everyMs;
       last = content;
-      const isPartial = isIncomplete(response.value);
-      if (isPartial) paceMs = Math.min(everyMs, INCOMPLETE_REST_MS);
+      const isPartial = response.rejection !== undefined || isIncomplete(response.value);
+      if (isPartial) paceMs = Math.min(everyMs, RETRY_MS);
       maxAgeS = isPartial ? 1 : everyMs / 1_000;
       const kind = isPartial ? 'cheap' : cost;
       const restMs = response.rejection?.status === 403 ? FORBIDDEN_REST_MS : paceMs;
@@ -143,13 +143,15 @@ export function useNow(): number {
   return performance.now();
 }
 
-/** How far to advance the times in a response. Those that are out of date stay as the service reported them. */
+/**
+ * How far to count down the time left in a response, unless that is out of date. Ages never advance, because their
+ * claim or wait may have ended since.
+ */
 export function elapsedMs({ at, rejection }: Pick<Live<unknown>, 'at' | 'rejection'>, now: number): number {
   return rejection === undefined ? now - at : 0;
 }
 
-/** Returns the service's time every second, or that of the response while it is out of date. */
-export function useWallTime({ at, rejection }: Live<unknown>, isPaused = false): number {
-  const now = useNow();
-  return serviceTimeAt(rejection || isPaused ? at : now);
+/** The service's time when the response arrived. */
+export function useWallTime({ at }: Live<unknown>, _isPaused = false): number {
+  return serviceTimeAt(at);
 }
