@@ -9,6 +9,7 @@ await import('./suites/reentrancy.ts');
 await import('./suites/proxies.ts');
 await import('./suites/paths.ts');
 await import('./suites/addresses.ts');
+await import('./suites/dead-connections.ts');
 await import('./suites/processes.ts');
 await import('./suites/wraparound.ts');
 await import('./suites/readme.ts');

@@ -4,6 +4,8 @@ import { connect, createServer, type AddressInfo, type Server, type Socket } fro
 export class Relay {
   private readonly server: Server;
   private readonly sockets = new Set<Socket>();
+  /** Dropped bytes are gone for good, so these connections never recover. */
+  private readonly dead = new WeakSet<Socket>();
   private prefix = '';
   /** Where new connections lead. */
   toPort: number;
@@ -50,20 +52,23 @@ export class Relay {
     for (const socket of this.sockets) socket.destroy();
   }
 
+  /** Cuts only the connections that are open now, like a firewall that loses its state. */
+  forget(): void {
+    for (const socket of this.sockets) this.dead.add(socket);
+  }
+
   private hand(from: Socket, to: Socket): void {
     this.sockets.add(from);
-    // Dropped bytes are gone for good, so such a connection never recovers.
-    let isDead = false;
     from.on('data', (chunk) => {
-      isDead ||= this.isCut;
-      if (isDead) return;
+      if (this.isCut) this.dead.add(from);
+      if (this.dead.has(from)) return;
       if (this.delayMs > 0) setTimeout(() => to.write(chunk), this.delayMs);
       else to.write(chunk);
     });
     from.on('error', () => undefined);
     from.on('close', () => {
       this.sockets.delete(from);
-      if (!isDead && !this.isCut) to.destroy();
+      if (!this.dead.has(from) && !this.isCut) to.destroy();
     });
   }
 }

@@ -1,5 +1,5 @@
 /**
- * Takes a WebSocket through the proxy of `HTTPS_PROXY` or `HTTP_PROXY` whenever Node's `fetch` would use it.
+ * Takes a connection through the proxy of `HTTPS_PROXY` or `HTTP_PROXY` whenever Node's `fetch` would use it.
  * Node's agents can't do this: they read `NO_PROXY` differently from `fetch`, and open no tunnel for `ws:`.
  */
 import { once } from 'node:events';
@@ -20,7 +20,7 @@ export function proxyFor(target: URL): URL | undefined {
 }
 
 /** Resolves with a connection to `target`, which has TLS if its scheme asks for it. */
-export async function openTunnel(proxy: URL, target: URL, signal: AbortSignal): Promise<Socket> {
+export async function openTunnel(proxy: URL, target: URL, signal?: AbortSignal): Promise<Socket> {
   const authority = `${target.hostname}:${portOf(target)}`;
   const login = Buffer.from(decodeURIComponent(`${proxy.username}:${proxy.password}`)).toString('base64');
   const module = isSecure(proxy) ? https : http;

@@ -1,7 +1,7 @@
 /**
- * Gets HTTP requests past an address that accepts connections but never responds. `fetch` can't choose among a
- * host name's addresses, but only it honours a program's proxy settings. So `node:http` replaces it only for an
- * origin that was found to have both a silent and a working address.
+ * Sends HTTP requests in Node, so that they get past a dead connection or a silent address. `fetch` can do neither:
+ * it can't choose among a host name's addresses, and it picks HTTP/2 if a balancer offers that. An abort then resets
+ * only a stream, and each retry enters the same dead connection. With HTTP/1.1, an abort ends the connection.
  */
 import dns from 'node:dns';
 import { setMaxListeners } from 'node:events';
@@ -11,31 +11,42 @@ import type { LookupFunction } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { IDLE_SOCKET_MS, NEXT_ADDRESS_MS } from '../../limits.ts';
-import { proxyFor } from './forward-proxy.ts';
-import { type HttpResponse, sendHttp as sendWithFetch, reportOf } from '../web-socket.ts';
+import { NEXT_ADDRESS_MS } from '../../limits.ts';
+import { openTunnel, proxyFor } from './forward-proxy.ts';
+import { type HttpResponse, reportOf } from '../web-socket.ts';
 
-/** By origin. Each agent prefers the address that worked. */
+/** When an unused connection is closed. Many servers close theirs after 5 s, which could cross a request. */
+const IDLE_CONNECTION_MS = 4_000;
+
+/** Node passes a request's options on to its agent, except for `signal`. */
+interface RequestOptions extends http.RequestOptions {
+  readonly tunnelSignal?: AbortSignal | undefined;
+}
+
+/** The pools of connections, by origin and proxy. */
 const agents = new Map<string, http.Agent>();
 
-/** Only a GET is sent twice. The retries of other requests follow the address that a ping has found. */
+/** Only a GET is sent twice. The retries of other requests profit from what a ping has found. */
 export async function sendInNode(url: string, request: RequestInit): Promise<HttpResponse> {
   const target = new URL(url);
-  const send = (options: RequestInit): Promise<HttpResponse> => {
-    const agent = agents.get(target.origin);
-    return agent ? sendThrough(agent, target, options) : sendWithFetch(url, options);
-  };
-  if ((request.method ?? 'GET') !== 'GET' || proxyFor(target)) return send(request);
+  const proxy = proxyFor(target);
+  const route = `${target.origin} ${proxy}`;
+  const agent = agents.get(route) ?? (proxy ? agentThrough(proxy, target) : agentFor(target));
+  agents.set(route, agent);
+  if ((request.method ?? 'GET') !== 'GET') return sendThrough(agent, target, request);
   const aborter = new AbortController();
   const { signal } = aborter;
   const abort = (): void => aborter.abort();
   request.signal?.throwIfAborted();
   request.signal?.addEventListener('abort', abort);
-  const first = send({ ...request, signal });
-  const second = agentPastSilence(target, signal).then((agent) => {
-    if (!agent) return first;
-    agents.set(target.origin, agent);
-    return send({ ...request, signal });
+  const first = sendThrough(agent, target, { ...request, signal });
+  const second = sleep(NEXT_ADDRESS_MS, undefined, { signal }).then(async () => {
+    // Whatever has dropped this connection has probably dropped the idle ones too.
+    for (const socket of Object.values(agent.freeSockets).flat()) socket?.destroy();
+    const other = !proxy && (await agentPastSilence(target, signal));
+    if (!other) return first;
+    agents.set(route, other);
+    return sendThrough(other, target, { ...request, signal });
   });
   // If no other address works, the first request decides, and reports its own error.
   return Promise.race([first, second.catch(() => first)]).finally(() => {
@@ -44,15 +55,27 @@ export async function sendInNode(url: string, request: RequestInit): Promise<Htt
   });
 }
 
+function agentFor(url: URL, options?: http.AgentOptions): http.Agent {
+  return new (moduleOf(url).Agent)({ keepAlive: true, timeout: IDLE_CONNECTION_MS, ...options });
+}
+
+function agentThrough(proxy: URL, target: URL): http.Agent {
+  const agent = agentFor(target);
+  agent.createConnection = ({ tunnelSignal }: RequestOptions, connected) =>
+    void openTunnel(proxy, target, tunnelSignal).then(
+      (socket) => connected!(null, socket),
+      connected as (error: Error) => void,
+    );
+  return agent;
+}
+
 /** Returns undefined if no address is silent, so that a request which is merely slow is not duplicated. */
 async function agentPastSilence(url: URL, signal: AbortSignal): Promise<http.Agent | undefined> {
-  await sleep(NEXT_ADDRESS_MS, undefined, { signal });
   const addresses = await promisify(dns.lookup)(url.hostname, { all: true });
   if (addresses.length < 2) return undefined;
   setMaxListeners(Infinity, signal);
   const probes = addresses.map(async ({ address }) => {
-    const lookup = lookupPreferring(address);
-    const agent = new (moduleOf(url).Agent)({ lookup, keepAlive: true, timeout: IDLE_SOCKET_MS });
+    const agent = agentFor(url, { lookup: lookupPreferring(address) });
     await sendThrough(agent, new URL('/healthz', url), { signal });
     return agent;
   });
@@ -76,13 +99,12 @@ function lookupPreferring(preferred: string): LookupFunction {
 async function sendThrough(
   agent: http.Agent,
   url: URL,
-  { body, ...options }: RequestInit,
+  { body, ...request }: RequestInit,
 ): Promise<HttpResponse> {
+  const given = request as http.RequestOptions;
+  const options: RequestOptions = { ...given, agent, tunnelSignal: given.signal };
   const response = await new Promise<http.IncomingMessage>((resolve, reject) => {
-    moduleOf(url)
-      .request(url, { ...(options as http.RequestOptions), agent }, resolve)
-      .on('error', reject)
-      .end(body);
+    moduleOf(url).request(url, options, resolve).on('error', reject).end(body);
   });
   const report = reportOf((name) => response.headers[name] as string | undefined);
   return { status: response.statusCode!, text: await text(response), ...report };

@@ -76,7 +76,7 @@ describe.concurrent('a program', () => {
   });
 
   test.each([
-    ['has no fetch', 1, 'delete globalThis.fetch', 'fetch is not defined'],
+    ['has no fetch', 1, 'delete globalThis.fetch; delete process.versions.node', 'fetch is not defined'],
     [
       'has no WebSocket',
       0,
