@@ -1,16 +1,16 @@
 /** `holdfast jobs ls`, `show`, `reset` and `skip`. The client library has no calls for these routes. */
 import { badRequest, HoldfastError } from '../../client/errors.ts';
-import { Cluster } from '../../client/transport/dialing/cluster.ts';
 import { callHttp } from '../../client/transport/http.ts';
 import { changedPathMessage, wellFormed } from '../../client/transport/lock-path.ts';
-import { queryOf, readJson } from '../../client/transport/reading.ts';
+import { queryOf } from '../../client/transport/reading.ts';
 import { rejectionOf } from '../../client/transport/socket.ts';
 import type { Firing, JobFirings, JobList } from '../../protocol/responses.ts';
 import { CommandError, Exit } from '../exit.ts';
+import { ClusterReader, TIMEOUT_MS } from './cluster-reader.ts';
 import type { Layout } from './fitting.ts';
 import { isTerminal, printHint, type Row, writeJson, writeTable } from './output.ts';
 import { withinRateLimit } from './retries.ts';
-import { serversOf, type Service, type ServiceFlags } from './service.ts';
+import type { ServiceFlags } from './service.ts';
 import { quoted, showDuration } from './text.ts';
 
 export interface SkipFlags extends ServiceFlags {
@@ -22,7 +22,6 @@ interface Page {
 }
 
 const PAGE = 1_000;
-const TIMEOUT_MS = 10_000;
 const HEADER: Row = ['KEY', 'OUTCOME', 'OWNER', 'STARTED', 'TOOK', 'ATTEMPTS'];
 const LAYOUT: Layout = { text: ['NAME', 'KEY', 'OWNER'], optional: ['ATTEMPTS', 'TOOK', 'OWNER'] };
 
@@ -79,16 +78,10 @@ function pathOf(name: string): string {
 
 /** The requests of one command. They all go to one cluster, even if the addresses lead to several. */
 class JobRoutes {
-  private readonly servers: readonly Service[];
-  private readonly cluster: Cluster;
-  /** The server that has responded last. */
-  private server: Service;
+  private readonly reader: ClusterReader;
 
   constructor(flags: ServiceFlags) {
-    this.servers = serversOf(flags);
-    [this.server] = this.servers;
-    const urls = this.servers.map(({ url }) => url);
-    this.cluster = new Cluster({ now: () => performance.now() }, urls, this.server.clusterId);
+    this.reader = new ClusterReader(flags);
   }
 
   async *pages<T extends Page>(path: string, prefix?: string): AsyncGenerator<T> {
@@ -102,7 +95,7 @@ class JobRoutes {
 
   /** @throws HoldfastError if the page is about another job */
   firingsIn(page: JobFirings, name: string): readonly Firing[] {
-    if (page.name !== name) throw badRequest(changedPathMessage(this.server.url, name));
+    if (page.name !== name) throw badRequest(changedPathMessage(this.reader.server.url, name));
     return page.firings;
   }
 
@@ -113,7 +106,7 @@ class JobRoutes {
   async change(name: string, action: 'reset' | 'skip', body: object): Promise<void> {
     const path = pathOf(name);
     this.firingsIn(await this.read(`${path}?limit=1`), name);
-    const { server } = this;
+    const { server } = this.reader;
     await withinRateLimit(async () => {
       const { status, text } = await callHttp(server, `${path}/${action}`, {
         method: 'POST',
@@ -126,12 +119,6 @@ class JobRoutes {
   }
 
   private read<T>(path: string): Promise<T> {
-    const read = (): Promise<T> =>
-      readJson(this.servers, path, TIMEOUT_MS, undefined, (url, report) => {
-        const mismatch = this.cluster.join(url, report);
-        if (mismatch === undefined) this.server = this.servers.find((one) => one.url === url)!;
-        return mismatch;
-      });
-    return withinRateLimit(read);
+    return withinRateLimit(() => this.reader.read(path));
   }
 }

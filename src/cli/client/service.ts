@@ -22,11 +22,6 @@ export interface Service {
 
 const URL_DEFAULT = 'http://127.0.0.1:7420';
 
-/** Returns the first address, for requests that the client library does not offer. @throws ConfigError */
-export function serviceOf(flags: ServiceFlags): Service {
-  return serversOf(flags)[0];
-}
-
 /** @throws ConfigError: the address or the API key can't be used */
 export function openClient(
   flags: ServiceFlags,
@@ -111,8 +106,9 @@ export function modeOf({
   return shared ? 'shared' : 'exclusive';
 }
 
-/** The default owner label, `user@host`. */
+/** The default owner of `acquire`. It has no pid, because the command exits at once. */
 export function defaultOwner(): string {
+  if (process.env['HOLDFAST_OWNER']) return process.env['HOLDFAST_OWNER'];
   try {
     return `${userInfo().username}@${hostname()}`;
   } catch {

@@ -1,16 +1,15 @@
 /**
  * `holdfast shards …`: shows which shard has which slots, and moves slots when the shards file has changed.
- * Each command sends its requests to one process of the cluster; any process will do.
  */
 import { createInterface } from 'node:readline/promises';
 import { setTimeout as pause } from 'node:timers/promises';
-import { callHttp } from '../../client/transport/http.ts';
 import { readShardsRequest } from '../../platform/config/shards.ts';
 import type { ShardRestored, ShardsPlanned, ShardsStatus, Unowned } from '../../protocol/responses.ts';
 import { CommandError, Exit } from '../exit.ts';
 import { isTerminal, type Row, printHint, writeJson, writeTable } from './output.ts';
 import { SeenPlan } from './seen-plans.ts';
-import { exitCodeFor, explained, type ServiceFlags, serviceOf } from './service.ts';
+import type { ServiceFlags } from './service.ts';
+import { ShardRoutes } from './shard-routes.ts';
 import { printable, showDuration } from './text.ts';
 
 export interface ShardsFlags extends ServiceFlags {
@@ -37,7 +36,6 @@ export interface RestoredFlags extends ServiceFlags {
 }
 
 const FILE_DEFAULT = 'shards.yaml';
-const CHANGED_ADVICE = 'look at holdfast shards status, and run holdfast shards plan before the next apply';
 const POLL_MS = 500;
 const BAR_CHARACTERS = 30;
 /** Obstacles that clear sooner are not printed: processes need a second or two to reach a new shard. */
@@ -46,7 +44,7 @@ const PATIENCE_MS = 4_000;
 const REMIND_MS = 10_000;
 
 export async function status(flags: ShardsFlags): Promise<void> {
-  const now = await readStatus(flags, '');
+  const now = await new ShardRoutes(flags).status();
   if (flags.json) return writeJson(now);
   writeTable({
     header: ['SHARD', 'ENGINE', 'WEIGHT', 'SLOTS', 'LOCKS', 'WAITING', 'SIZE', 'CHANGES/S', 'STATE'],
@@ -77,8 +75,9 @@ function warn(message: string): void {
 
 export async function plan(flags: ShardsFlags): Promise<void> {
   const content = flags.balance ? { balance: true } : readShardsRequest(fileOf(flags));
-  const before = await readStatus(flags, '?brief=true');
-  const planned = await requestPlan(flags, { ...content, movesPerSecond: flags.rate });
+  const routes = new ShardRoutes(flags);
+  const before = await routes.briefStatus();
+  const planned = await routes.post<ShardsPlanned>('plan', { ...content, movesPerSecond: flags.rate });
   try {
     seenPlanOf(flags, before).write(content, { version: planned.version, weights: weightsText(before) });
   } catch (error) {
@@ -102,14 +101,15 @@ export async function apply(flags: ShardsFlags): Promise<void> {
   if (flags.yes !== undefined || flags.longestTtl !== undefined)
     throw new CommandError(Exit.usage, '--yes and --longest-ttl can only be used with --lost');
   const content = readShardsRequest(fileOf(flags));
-  const before = await readStatus(flags, '?brief=true');
+  const routes = new ShardRoutes(flags);
+  const before = await routes.briefStatus();
   const seen = seenPlanOf(flags, before);
   const now = { version: before.version, weights: weightsText(before) };
   const version = flags.ifVersion ?? seen.expectedVersion(content, now);
   const wanted = { ...content, movesPerSecond: flags.rate, version };
-  const planned = await requestPlan(flags, wanted);
+  const planned = await routes.post<ShardsPlanned>('plan', wanted);
   if (!flags.json) printPlan(planned);
-  const applied = await request<ShardsStatus>(flags, 'POST', '/apply', {
+  const applied = await routes.post<ShardsStatus>('apply', {
     ...wanted,
     acceptAuditGap: flags.acceptAuditGap,
   });
@@ -122,24 +122,28 @@ export async function apply(flags: ShardsFlags): Promise<void> {
   }
   const { notes } = planned;
   if (!flags.json) for (const note of notes) warn(note);
-  report(flags, { ...(await follow(flags, applied, planned.slotsToMove)), ...(flags.json && { notes }) });
+  report(flags, {
+    ...(await follow(routes, flags, applied, planned.slotsToMove)),
+    ...(flags.json && { notes }),
+  });
 }
 
 export async function pauseMoves(flags: ShardsFlags): Promise<void> {
-  report(flags, await request<ShardsStatus>(flags, 'POST', '/pause', {}));
+  report(flags, await new ShardRoutes(flags).post<ShardsStatus>('pause', {}));
 }
 
 export async function startMoves(call: 'resume' | 'undo', flags: ShardsFlags): Promise<void> {
   const rate = flags.rate === undefined ? {} : { movesPerSecond: flags.rate };
-  const begun = await request<ShardsStatus>(flags, 'POST', `/${call}`, rate);
-  report(flags, await follow(flags, begun, begun.slotsToMove));
+  const routes = new ShardRoutes(flags);
+  const begun = await routes.post<ShardsStatus>(call, rate);
+  report(flags, await follow(routes, flags, begun, begun.slotsToMove));
 }
 
 /** Resumes serving a shard that was restored from a backup, with the data that it has now. */
 export async function restored(name: string, flags: RestoredFlags): Promise<void> {
   const { longestTtl: longestTtlMs, acceptTwoHolders, unnoticed } = flags;
   const body = { shard: name, longestTtlMs, acceptTwoHolders, unnoticed };
-  const done = await request<ShardRestored>(flags, 'POST', '/restored', body);
+  const done = await new ShardRoutes(flags).post<ShardRestored>('restored', body);
   if (flags.json) return writeJson(done);
   const when =
     done.waitMs === 0
@@ -163,7 +167,7 @@ async function declareLost(name: string, flags: ShardsFlags): Promise<void> {
       `nothing was done: type the name of the shard, or confirm with --yes ${name}`,
     );
   const body = { shard: name, longestTtlMs: flags.longestTtl };
-  const done = await request<ShardRestored>(flags, 'POST', '/lost', body);
+  const done = await new ShardRoutes(flags).post<ShardRestored>('lost', body);
   if (flags.json) return writeJson(done);
   process.stdout.write(
     `Shard ${name} has ${done.slots} slots again, without locks. They will be served in ${showDuration(done.waitMs)}, when no lost lock can still be held.${reasonOf(done)}\n`,
@@ -219,11 +223,16 @@ function printPlan({ moves, slotsToMove, expectedMs, obstacles }: ShardsPlanned)
  * @param begun the state right after this command's change
  * @param all the number of slots that had to move in that state
  */
-async function follow(flags: ShardsFlags, begun: ShardsStatus, all: number): Promise<ShardsStatus> {
+async function follow(
+  routes: ShardRoutes,
+  flags: ShardsFlags,
+  begun: ShardsStatus,
+  all: number,
+): Promise<ShardsStatus> {
   if (flags.detach) return begun;
   let reportAt = performance.now() + PATIENCE_MS;
   for (;;) {
-    const now = await readStatus(flags, '?brief=true');
+    const now = await routes.briefStatus();
     const left = now.slotsToMove;
     if (now.version > begun.version && weightsText(now) !== weightsText(begun)) throw replaced(now);
     // Behind a load balancer, another process may respond that has not learned of the change yet.
@@ -273,33 +282,4 @@ function sentenceOf({ version, slotsToMove, paused, movesPerSecond, obstacles }:
 
 function showBytes(bytes: number): string {
   return bytes < 1024 * 1024 ? `${Math.ceil(bytes / 1024)} KiB` : `${(bytes / 1024 / 1024).toFixed(1)} MiB`;
-}
-
-function readStatus(flags: ServiceFlags, query: string): Promise<ShardsStatus> {
-  return request(flags, 'GET', query);
-}
-
-function requestPlan(flags: ServiceFlags, wanted: object): Promise<ShardsPlanned> {
-  return request(flags, 'POST', '/plan', wanted);
-}
-
-async function request<T>(flags: ServiceFlags, method: string, path: string, body?: object): Promise<T> {
-  const content = body && { headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) };
-  const { status, text } = await callHttp(serviceOf(flags), `/v1/shards${path}`, {
-    method,
-    ...content,
-  }).catch((error: unknown) => {
-    throw explained(error);
-  });
-  if (status >= 200 && status < 300) return JSON.parse(text) as T;
-  let problem: { code?: string; detail?: string } = {};
-  try {
-    problem = JSON.parse(text) as typeof problem;
-  } catch {
-    // The response came from a proxy, not from the service.
-  }
-  const { code = `http_${status}`, detail = text.slice(0, 200) } = problem;
-  const advice =
-    code === 'shards_changed' && (path === '/plan' || path === '/apply') ? `: ${CHANGED_ADVICE}` : '';
-  throw new CommandError(exitCodeFor(code), detail + advice, { cause: { code } });
 }

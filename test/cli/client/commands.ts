@@ -26,6 +26,22 @@ it('a command with a pinned cluster acquires no lock in another one', async () =
   expect(await call(['acquire', 'pinned', '--cluster-id', cluster])).toMatchObject({ code: 0, stderr: '' });
 });
 
+it.concurrent.for([
+  ['shards status', 0],
+  // The service rejects this, because no slots are moving.
+  ['shards pause', 64],
+  ['jobs ls', 0],
+  ['ls', 0],
+  ['get a', 0],
+  ['top', 0],
+  ['blocked', 0],
+  ['wait', 0],
+] as const)('holdfast %s fails over to the next address', async ([command, code], { expect }) => {
+  const HOLDFAST_CLUSTER_ID = (await fetch(`${live.server.url}/healthz`)).headers.get('holdfast-cluster')!;
+  const run = (HOLDFAST_URL: string) => call(command.split(' '), { HOLDFAST_URL, HOLDFAST_CLUSTER_ID });
+  expect(await run(`http://127.0.0.1:${unusedPort},${live.server.url}`)).toMatchObject({ code });
+});
+
 describe('a result that cannot be written', () => {
   /** @param output a shell's redirection */
   const toOutput = (output: string, ...args: string[]) =>
@@ -290,6 +306,7 @@ describe('faults', () => {
     [64, ['get', 'a', 'b'], {}, /too many arguments/],
     [64, ['get', 'a\u0007'], {}, /bad_request/],
     [64, ['verify', 'a'], {}, /no token/],
+    [64, ['acquire', 'a'], { HOLDFAST_OWNER: 'sesame\n' }, /HOLDFAST_OWNER must have/],
     [64, ['top', '--sort', 'size\u001b[2J'], {}, /Allowed choices are waiters, held, rate/],
     [69, ['get', 'a'], { HOLDFAST_URL: `http://127.0.0.1:${unusedPort}` }, /ECONNREFUSED/],
     [78, ['get', 'a'], { HOLDFAST_URL: 'localhost' }, /HOLDFAST_URL is "localhost"; allowed: /],
@@ -300,7 +317,7 @@ describe('faults', () => {
     [78, ['run', 'a', '--api-key', 'sesame…', '--', 'true'], {}, /--api-key is not an API key/],
     [78, ['get', 'a'], { HOLDFAST_CLUSTER_ID: 'sesame' }, /HOLDFAST_CLUSTER_ID must be the 16 hex digits/],
     [69, ['top', '--cluster-id', '0'.repeat(16)], {}, /wrong_cluster/],
-    [69, ['shards', 'status'], { HOLDFAST_CLUSTER_ID: '0'.repeat(16) }, /names another cluster/],
+    [69, ['shards', 'status'], { HOLDFAST_CLUSTER_ID: '0'.repeat(16) }, /not to cluster 0{16}/],
     [64, ['get', 'a', '--apikey=sesame'], {}, /unknown option '--apikey'/],
     [
       64,
