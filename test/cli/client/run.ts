@@ -1,8 +1,9 @@
 import { existsSync, readFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { hostname, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { findProcess, HAS_PROC, listProcesses } from '../../../src/cli/client/run/process-table.ts';
+import { labelOf } from '../../../src/client/process-owner.ts';
 import { useServer } from '../../client/live/server.ts';
 import { pause } from '../../../harness/servers/holdfast.ts';
 import { holdfast, type Ran } from '../command.ts';
@@ -92,6 +93,42 @@ describe('holdfast run', () => {
     const ran = await run(...args);
     expect(ran.code).toBe(code);
     expect(ran.stderr).toMatch(/^(holdfast: \P{Cc}*\n)?$/u);
+  });
+
+  it.concurrent.for([
+    [{}, (pid: number) => labelOf('job.sh', hostname(), pid)],
+    [
+      { HOLDFAST_OWNER: '', OTEL_SERVICE_NAME: 'my shop' },
+      (pid: number) => labelOf('my_shop', hostname(), pid),
+    ],
+    [{ HOLDFAST_OWNER: 'night shift', OTEL_SERVICE_NAME: 'shop' }, () => 'night shift'],
+  ] as const)(
+    'shares its owner with its command, with %j',
+    async ([variables, ownerOf], { expect, task }) => {
+      const workspace = newWorkspace();
+      const name = `owned-${task.id}`;
+      workspace.script(
+        'job.sh',
+        `holdfast acquire ${name}/a && holdfast run ${name}/b -- holdfast ls ${name} >locks`,
+      );
+      const started = workspace.start('holdfast', ['run', name, '--', './job.sh'], variables);
+      expect(await started.exited).toMatchObject({ code: 0 });
+      const owners = workspace
+        .read('locks')
+        .trimEnd()
+        .split('\n')
+        .map((row) => row.split('\t')[2]);
+      expect(owners).toEqual(Array(3).fill(ownerOf(started.process.pid!)));
+    },
+  );
+
+  it('gives its command a label that an adopter replaces, also with --owner', async () => {
+    const started = start('labelled', '--owner', 'me', '--', 'sh', '-c', 'echo "$HOLDFAST_OWNER"; exec cat');
+    await started.waitForOutput(/@/);
+    expect(await live.client().get('labelled')).toMatchObject({ holders: [{ owner: 'me' }] });
+    expect(started.stdout).toBe(`${labelOf('sh', hostname(), started.process.pid!)}\n`);
+    started.process.stdin!.end();
+    await started.exited;
   });
 
   it('passes standard input to the command, and waits for its turn', async () => {

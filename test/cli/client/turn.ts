@@ -1,4 +1,4 @@
-/** How `holdfast run` waits: `--once`, the message about the holder, and an outage at its start. */
+/** How `holdfast run` waits: `--once`, leftovers, the message about the holder, and an outage at its start. */
 import { describe, expect, it } from 'vitest';
 import { until } from '../../../harness/patience.ts';
 import { Relay } from '../../client/live/relay.ts';
@@ -66,6 +66,60 @@ describe.concurrent('the wait of holdfast run', () => {
     }
     expect(await firingsOf(signal)).toMatchObject([{ outcome: code === 0 ? 'succeeded' : 'failed' }]);
     expect((await live.client().get(`${signal}-kept`)).held).toBe(code === 0);
+  });
+
+  describe.for([
+    ['once', 'monday'],
+    ['keep', '1h'],
+  ])('--%s, if the command leaves a process running,', ([flag, value]) => {
+    /** The leftover ends with the input of `run`. It speaks once the command is gone. */
+    const script = `exec 3<&0
+      (while kill -0 $$ 2>/dev/null; do sleep 0.02; done; echo left; exec cat) <&3 &`;
+    const job = (name: string, ...flags: string[]) =>
+      start(name, `--${flag}`, value, ...flags, '--', 'sh', '-c', script);
+    const hasSucceeded = async (name: string): Promise<boolean> =>
+      (await outcomeOf(start(name, `--${flag}`, value, '--', 'echo', 'again'))).output !== 'again\n';
+
+    it('holds the lock until that has ended', async ({ expect }) => {
+      const started = job(`${flag}-finishes`, '--grace', '10m');
+      await started.waitForOutput(/left/);
+      expect(await live.client().get(`${flag}-finishes`)).toMatchObject({ held: true });
+      started.process.stdin!.end('the last rows\n');
+      expect(await outcomeOf(started)).toEqual({ code: 0, output: 'left\nthe last rows\n' });
+      expect(await hasSucceeded(`${flag}-finishes`)).toBe(true);
+    });
+
+    it('fails if it has to end that, and names it', async ({ expect }) => {
+      const started = start(
+        `${flag}-cut`,
+        `--${flag}`,
+        value,
+        '--grace',
+        '100ms',
+        '--',
+        'sh',
+        '-c',
+        'sleep 600 &',
+      );
+      expect(await started.exited).toMatchObject({ code: 143 });
+      expect(started.stderr).toMatch(/"(sleep|sh)" \(pid \d+\).*setsid.*--grace/);
+      expect(await hasSucceeded(`${flag}-cut`)).toBe(false);
+    });
+
+    it('fails at a signal to stop meanwhile', async ({ expect }) => {
+      const started = job(`${flag}-stopped`, '--grace', '10m');
+      await started.waitForOutput(/left/);
+      started.signal('SIGHUP');
+      expect(await started.exited).toMatchObject({ code: 129 });
+      expect(await hasSucceeded(`${flag}-stopped`)).toBe(false);
+    });
+
+    it('kills that at a loss', async ({ expect }) => {
+      const started = job(`${flag}-lost`, '--grace', '10m');
+      await started.waitForOutput(/left/);
+      await live.client().forceRelease(`${flag}-lost`, { reason: 'test' });
+      expect(await started.exited).toMatchObject({ code: 76 });
+    });
   });
 
   it.for([

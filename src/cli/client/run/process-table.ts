@@ -1,5 +1,5 @@
 /** Reads the processes of this machine: from /proc where there is one, otherwise from ps(1). */
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 
 export interface ProcessInfo {
@@ -34,6 +34,14 @@ export function listProcesses(): ProcessInfo[] {
 
 export function findProcess(pid: number): ProcessInfo | undefined {
   return HAS_PROC ? readStat(pid) : listWithPs().find((one) => one.pid === pid);
+}
+
+/** The name of the process's program, for messages. Empty if it has exited. */
+export function programOf(pid: number): string {
+  const name = HAS_PROC
+    ? Buffer.from(readProcFile(pid, 'comm') ?? '', 'latin1')
+    : spawnSync('/bin/ps', ['-o', 'comm=', '-p', String(pid)]).stdout;
+  return String(name ?? '').trim();
 }
 
 /** Returns undefined if the process is gone or hidden. */

@@ -5,21 +5,24 @@
  *      │                     └─ the lock can't be renewed ─► SIGTERM ─► SIGKILL ─► exit 76
  *      └─ not acquired: exit 75; a signal: exit 128+n; with --once, another caller has succeeded: exit 0
  *
- * The command and its descendants are gone before the lock expires.
+ * The command and its descendants are gone before the lock expires. With --once or --keep, leftovers may be the end
+ * of the work, as in `dump > >(compress)`. They get the grace period first, and the work has failed if that is not enough.
  */
 import { closeSync } from 'node:fs';
+import { basename } from 'node:path';
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
 import { aborted } from 'node:util';
 import { type Holdfast, type Lock, LockLostError } from '../../../client/index.ts';
 import { releaseQuietly } from '../../../client/locks/disposal.ts';
 import { recordSuccess } from '../../../client/once.ts';
+import { ownerInNode } from '../../../client/process-owner.ts';
 import { Command } from './command.ts';
 import type { Selection } from './descendants.ts';
 import { type Ending, killedBy } from '../ending.ts';
 import { Guarding } from './guarding.ts';
 import { type Inheritance, readInheritance } from './inheritance.ts';
 import { Notices } from './notices.ts';
-import { findProcess } from './process-table.ts';
+import { findProcess, type ProcessInfo, programOf } from './process-table.ts';
 import { explained, openClient, type ServiceFlags } from '../service.ts';
 import { Signals } from './signals.ts';
 import { printable, quoted, showDuration } from '../text.ts';
@@ -39,6 +42,9 @@ const RELEASE_MS = 5_000;
  * expires soon.
  */
 const RELEASE_AFTER_LOSS_MS = 100;
+/** Each check reads all processes of the machine, and the grace period may last for minutes. */
+const LEFTOVERS_POLL_MS = 100;
+const LEFTOVERS_NAMED_MAX = 3;
 
 interface Job {
   readonly inheritance: Inheritance;
@@ -46,12 +52,24 @@ interface Job {
   readonly signals: Signals;
   /** The session of this process. */
   readonly session: number | undefined;
+  /** The default owner. The command shares it, so that its waits count as those of the lock's holder. */
+  readonly owner: string;
+}
+
+interface Outcome {
+  /** Absent if the lock was lost before the command started. */
+  readonly ending?: Ending;
+  /** The signal to stop that the work got, and who got it. Only with --once or --keep. */
+  readonly stop?: { readonly signal: NodeJS.Signals; readonly target: string } | undefined;
+  /** The pids of processes that can't be killed. */
+  readonly survivors: number[];
 }
 
 /** Exits the process, unless it throws. */
 export async function run(name: string, words: readonly string[], flags: RunFlags): Promise<never> {
   const inheritance = readInheritance(words);
   const session = findProcess(process.pid)?.session;
+  const owner = ownerInNode(process, basename(words[0]));
   const notices = new Notices(flags.json);
   const { say } = notices;
   const client = openClient(flags, say);
@@ -60,11 +78,11 @@ export async function run(name: string, words: readonly string[], flags: RunFlag
   let ending: Ending = { exitCode: 0 };
   let lock: Lock | undefined;
   try {
-    lock = await awaitTurn(client, name, flags, signals.withdrawn, say);
+    lock = await awaitTurn(client, name, { owner, ...flags }, signals.withdrawn, say);
     await Promise.all([signals.ready(), command.ready]);
     // The signal may have arrived together with the grant.
     signals.withdrawn.throwIfAborted();
-    const job = { inheritance, command, signals, session };
+    const job = { inheritance, command, signals, session, owner };
     if (lock) ending = await new Holding(lock, job, flags, say).run();
     else await leaveQueue(client);
     // A Ctrl-C between the end of the command and now was meant for the caller's script.
@@ -121,7 +139,7 @@ class Holding {
   async run(): Promise<Ending> {
     const { signals, inheritance } = this.job;
     const { lostExitCode } = this.flags;
-    const { ending, stoppedBy, survivors } = await this.runCommand();
+    const { ending, stop, survivors } = await this.runCommand();
     const isLost = this.isLost;
     await this.guarding.stop();
     if (ending?.problem) this.say(`${printable(String(inheritance.words[0]))} ${ending.problem}`);
@@ -132,11 +150,11 @@ class Holding {
       return { exitCode: lostExitCode };
     }
     if (unkillable) this.say(unkillable);
-    const { keep, once } = this.flags;
-    if (ending.exitCode === 0 && stoppedBy && (once ?? keep) !== undefined) {
-      const sequel = once === undefined ? 'the lock is not kept' : 'the firing has failed and can run again';
-      this.say(`the command got ${stoppedBy}, so ${sequel}`);
-      return { exitCode: (await this.release()) ? killedBy(stoppedBy).exitCode : lostExitCode };
+    if (ending.exitCode === 0 && stop) {
+      const sequel =
+        this.flags.once === undefined ? 'the lock is not kept' : 'the firing has failed and can run again';
+      this.say(`${stop.target} got ${stop.signal}, so ${sequel}`);
+      return { exitCode: (await this.release()) ? killedBy(stop.signal).exitCode : lostExitCode };
     }
     const wasHeld = await (ending.exitCode === 0 ? this.finishSuccess() : this.release());
     return wasHeld ? signals.endingAfter(ending) : { exitCode: lostExitCode };
@@ -175,16 +193,15 @@ class Holding {
     return `the lock ${quoted(name)} could not be renewed`;
   }
 
-  /** `ending` is absent if the lock was lost before the command started. */
-  private async runCommand(): Promise<{
-    ending?: Ending;
-    stoppedBy?: NodeJS.Signals | undefined;
-    survivors: number[];
-  }> {
+  private async runCommand(): Promise<Outcome> {
     if (this.isLost) return { survivors: [] };
-    const { command, signals } = this.job;
+    const { command, signals, owner } = this.job;
     const { name, fencingToken, signal } = this.lock;
-    const variables = { HOLDFAST_LOCK: name, HOLDFAST_FENCING_TOKEN: String(fencingToken) };
+    const variables = {
+      HOLDFAST_LOCK: name,
+      HOLDFAST_FENCING_TOKEN: String(fencingToken),
+      HOLDFAST_OWNER: owner,
+    };
     signals.keepForCommand();
     const { pid, ended } = await command.start(variables, (lineage) => this.guarding.follow(lineage));
     if (pid === undefined) return { ending: await ended, survivors: [] };
@@ -197,18 +214,38 @@ class Holding {
     command.proceed();
     const ending = await ended;
     signals.passTo(undefined);
+    // A daemon has started a session of its own in order to outlive the command.
+    const isLeftover: Selection = ({ session }) => session === this.job.session || session === pid;
+    const isRemembered = (this.flags.once ?? this.flags.keep) !== undefined;
+    const stop = isRemembered ? await this.awaitLeftovers(isLeftover) : undefined;
+    return { ending, stop, survivors: await this.endLeftovers(isLeftover) };
+  }
+
+  /** Lets what the command has left running end by itself. Returns undefined if the work was not cut short. */
+  private async awaitLeftovers(isLeftover: Selection): Promise<Outcome['stop']> {
+    const { descendants } = this.guarding;
+    const { signals } = this.job;
+    const endAt = performance.now() + this.flags.grace;
+    const isTimeUp = (): boolean =>
+      this.isLost || signals.endingSignal !== undefined || performance.now() >= endAt;
+    await descendants.wait(isTimeUp, isLeftover, LEFTOVERS_POLL_MS);
+    const running = descendants.list(isLeftover);
     // A signal to the whole group may be handled just after the exit that it has caused.
     await nextTurn();
-    return { ending, stoppedBy: signals.endingSignal, survivors: await this.endLeftovers(pid) };
+    if (signals.endingSignal) return { signal: signals.endingSignal, target: 'the command' };
+    if (running.length === 0 || this.isLost) return undefined;
+    this.say(
+      `still running ${showDuration(this.flags.grace)} after the command has ended: ${namesOf(running)}; ` +
+        'end it in the command, start it with setsid, or raise --grace',
+    );
+    return { signal: 'SIGTERM', target: 'what the command left running' };
   }
 
   /** Ends what the command has left running. Returns the pids of processes that can't be killed. */
-  private async endLeftovers(command: number): Promise<number[]> {
+  private async endLeftovers(isLeftover: Selection): Promise<number[]> {
     const { descendants } = this.guarding;
     let survivors: number[] = [];
     if (!this.isLost) {
-      // A daemon has started a session of its own in order to outlive the command.
-      const isLeftover: Selection = ({ session }) => session === this.job.session || session === command;
       if (!descendants.terminate(isLeftover)) return [];
       this.say('the command has ended; ending the processes that it left running');
       const killAt = performance.now() + this.graceMs;
@@ -236,4 +273,12 @@ class Holding {
       return !(error instanceof LockLostError);
     }
   }
+}
+
+function namesOf(processes: readonly ProcessInfo[]): string {
+  const names = processes
+    .slice(0, LEFTOVERS_NAMED_MAX)
+    .map(({ pid }) => `${quoted(programOf(pid))} (pid ${pid})`);
+  const more = processes.length - names.length;
+  return names.join(', ') + (more > 0 ? `, and ${more} more` : '');
 }

@@ -3,7 +3,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { type Holdfast, HoldfastError, type Lock, UnavailableError } from '../../../client/index.ts';
 import { STANDBY } from '../../../client/acquire-options.ts';
 import { acquireFiring } from '../../../client/once.ts';
-import { defaultOwner, modeOf } from '../service.ts';
+import { modeOf } from '../service.ts';
 import { quoted } from '../text.ts';
 
 export interface TurnFlags {
@@ -37,7 +37,7 @@ export async function awaitTurn(
 ): Promise<Lock | undefined> {
   const { ttl, wait, keep, once, limit, permits } = flags;
   const mode = modeOf(flags);
-  const options = { ttlMs: ttl, owner: flags.owner ?? defaultOwner(), lockDelayMs: LOCK_DELAY_MS };
+  const options = { ttlMs: ttl, owner: flags.owner, lockDelayMs: LOCK_DELAY_MS };
   const ended = new AbortController();
   const signal = AbortSignal.any([withdrawn, ended.signal]);
   try {
