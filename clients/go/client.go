@@ -49,6 +49,9 @@ type Client struct {
 // New returns a client for the service at url, which may list several URLs, separated by commas. It
 // connects at its first call, and reconnects by itself.
 func New(url string, options ...Option) (*Client, error) {
+	if err := checkProcessOwner(); err != nil {
+		return nil, err
+	}
 	s := &settings{timeout: defaultTimeout, log: logQueue{logger: slog.Default()}, continueAfter: continueAfter}
 	s.turns = map[string]*atomic.Uint32{}
 	s.lookUp = func(ctx context.Context, host string) ([]net.IPAddr, error) {

@@ -80,8 +80,8 @@ func Permits(permits int) AcquireOption {
 	}
 }
 
-// Owner sets a label for people who look at the lock, of at most 256 bytes. The default names
-// this process, as in "orders@web-2:4711", and "" turns it off.
+// Owner sets a label for people who look at the lock, of at most 256 bytes. The default is
+// HOLDFAST_OWNER, or names this process, as in "orders@web-2:4711", and "" turns it off.
 func Owner(owner string) AcquireOption {
 	return func(p *params) error {
 		p.Owner, p.hasOwner = owner, true

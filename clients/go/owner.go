@@ -7,17 +7,29 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"unicode"
 )
 
 // processOwner is the default owner, such as "orders@web-2:4711".
 var processOwner = sync.OnceValue(func() string {
+	if given := os.Getenv("HOLDFAST_OWNER"); given != "" {
+		return given
+	}
 	host, _ := os.Hostname() // Without one, there is no default.
-	program := ""
-	if len(os.Args) > 0 {
+	program := os.Getenv("OTEL_SERVICE_NAME")
+	if program == "" && len(os.Args) > 0 {
 		program = strings.TrimSuffix(filepath.Base(os.Args[0]), ".exe")
 	}
 	return ownerOf(program, host, os.Getpid())
 })
+
+// checkProcessOwner rejects an invalid HOLDFAST_OWNER, which would fail every acquire.
+func checkProcessOwner() error {
+	if strings.ContainsFunc(processOwner(), unicode.IsControl) {
+		return badRequest("HOLDFAST_OWNER must not have control characters")
+	}
+	return checkString("HOLDFAST_OWNER", processOwner(), ownerBytesMax)
+}
 
 // ownerOf follows "The default owner" in docs/internals/clients.md.
 func ownerOf(program, host string, pid int) string {

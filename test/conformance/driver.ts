@@ -111,7 +111,7 @@ export class Driver {
   private end: object | undefined;
   private lastId = 0;
 
-  constructor(language: Language, caFile: string) {
+  constructor(language: Language, caFile: string, variables: NodeJS.ProcessEnv = {}) {
     const [program, ...args] = COMMANDS[language];
     const env = {
       ...ENV,
@@ -119,6 +119,9 @@ export class Driver {
       HOLDFAST_TEST_SEED: String(TEST_SEED),
       CLASSPATH: javaClassPath,
       NODE_EXTRA_CA_CERTS: caFile,
+      HOLDFAST_OWNER: undefined,
+      OTEL_SERVICE_NAME: undefined,
+      ...variables,
     };
     this.language = language;
     this.child = spawn(program, args, { env });
@@ -164,9 +167,13 @@ export class Driver {
     return this.child.exitCode;
   }
 
+  get pid(): number {
+    return this.child.pid!;
+  }
+
   get defaultOwner(): string {
     const program = this.language === 'Java' ? 'Driver' : this.language === 'Go' ? 'go-driver' : 'driver';
-    return labelOf(program, hostname(), this.child.pid!);
+    return labelOf(program, hostname(), this.pid);
   }
 
   signal(name: NodeJS.Signals): void {

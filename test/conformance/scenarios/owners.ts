@@ -1,7 +1,10 @@
 /** Holders and waiters have a name, and it is that of the process that has the claim now. */
+import { hostname } from 'node:os';
 import { expect } from 'vitest';
 import { until } from '../../../harness/patience.ts';
-import { EVENTUALLY, open, scenario, stage, tapped, untilQueued } from '../stage.ts';
+import { labelOf } from '../../../src/client/process-owner.ts';
+import { Driver } from '../driver.ts';
+import { EVENTUALLY, open, type Scene, scenario, stage, tapped, untilQueued } from '../stage.ts';
 
 async function ownersOf(name: string): Promise<string[]> {
   return (await stage.witness.get(name)).holders.map(({ owner }) => owner);
@@ -12,6 +15,37 @@ scenario('a lock names its process, unless it has another owner or an empty one'
   for (const options of [{}, { owner: 'me' }, { owner: '' }])
     await client.acquire(name, { shared: true, ...options });
   expect(await ownersOf(name)).toEqual([driver.defaultOwner, 'me', '']);
+});
+
+function driverWith({ driver, onTestFinished }: Scene, variables: NodeJS.ProcessEnv): Driver {
+  const started = new Driver(driver.language, stage.caFile, variables);
+  onTestFinished(() => started.stop());
+  return started;
+}
+
+scenario('HOLDFAST_OWNER replaces the default owner, but no other', async (scene) => {
+  const { name, witness } = scene;
+  const driver = driverWith(scene, { HOLDFAST_OWNER: 'night shift', OTEL_SERVICE_NAME: 'shop' });
+  const client = await driver.client({ urls: [stage.server.url] });
+  for (const options of [{}, { owner: 'me' }]) await client.acquire(name, { shared: true, ...options });
+  await client.adopt(await (await witness.acquire(name, { mode: 'shared' })).detach());
+  expect(await ownersOf(name)).toEqual(['night shift', 'me', 'night shift']);
+});
+
+scenario('OTEL_SERVICE_NAME replaces the name of the program', async (scene) => {
+  const driver = driverWith(scene, { HOLDFAST_OWNER: '', OTEL_SERVICE_NAME: 'my shop' });
+  await (await driver.client({ urls: [stage.server.url] })).acquire(scene.name);
+  expect(await ownersOf(scene.name)).toEqual([labelOf('my_shop', hostname(), driver.pid)]);
+});
+
+scenario('an invalid HOLDFAST_OWNER is named when a client is created', async (scene) => {
+  for (const HOLDFAST_OWNER of ['me\n', 'x'.repeat(257)]) {
+    const opening = driverWith(scene, { HOLDFAST_OWNER }).client({ urls: [stage.server.url] });
+    await expect(opening).rejects.toMatchObject({
+      code: 'bad_request',
+      message: expect.stringContaining('HOLDFAST_OWNER'),
+    });
+  }
 });
 
 scenario('a session names its process, so its locks need not', async ({ client, driver, name }) => {
