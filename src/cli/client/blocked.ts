@@ -2,12 +2,13 @@
 import { HoldfastError } from '../../client/index.ts';
 import { queryOf } from '../../client/transport/reading.ts';
 import type { Cycle, WaitedLock, Waits } from '../../protocol/responses.ts';
+import { Exit } from '../exit.ts';
 import type { Layout } from './fitting.ts';
 import { isTerminal, printHint, type Row, writeJson, writeTable } from './output.ts';
 import { withinRateLimit } from './retries.ts';
 import { clusterReader } from './read-lock.ts';
 import { noticeLine, type ServiceFlags } from './service.ts';
-import { printable, showDuration, showHeld, showMissing, showOwner, showWaited } from './text.ts';
+import { printable, quoted, showDuration, showHeld, showMissing, showOwner, showWaited } from './text.ts';
 
 export interface BlockedFlags extends ServiceFlags {
   readonly limit?: number;
@@ -17,28 +18,42 @@ export interface BlockedFlags extends ServiceFlags {
 const HEADER: Row = ['WAITER', 'WAITS', 'FOR', 'HELD BY', 'SINCE'];
 const PRINCIPALS: Row = ['WAITER PRINCIPAL', 'HOLDER PRINCIPAL'];
 const LAYOUT: Layout = { text: ['WAITER', 'FOR', 'HELD BY', ...PRINCIPALS], optional: PRINCIPALS };
+/** The server lists no more waiters of one lock. */
+const WAITERS_SHOWN_MAX = 100;
 const NO_OWNER = '(no owner)';
 const TOO_OLD = 'The server is too old for holdfast blocked: upgrade it to 0.13.0 or later';
 
-export async function blocked(prefix: string | undefined, flags: BlockedFlags): Promise<void> {
+/** Returns the exit code, which is 0 only if the search was complete. */
+export async function blocked(prefix: string | undefined, flags: BlockedFlags): Promise<number> {
   const query = queryOf({ prefix, limit: flags.limit, standbys: flags.standbys ? 'true' : undefined });
   const read = clusterReader(flags);
   const waits = await withinRateLimit(() => read<Waits>(`/v1/waits?${query}`)).catch((error: unknown) => {
     const isUnknown = error instanceof HoldfastError && error.code === 'not_found';
     throw isUnknown ? new HoldfastError('server_too_old', TOO_OLD) : error;
   });
-  if (flags.json) return writeJson(waits);
+  if (flags.json) writeJson(waits);
+  else writeText(waits);
+  if (waits.missing.length === 0) return 0;
+  process.stderr.write(noticeLine(showMissing(waits.missing), flags.json));
+  return Exit.notAcquired;
+}
+
+function writeText(waits: Waits): void {
   const rows = waits.locks.flatMap(rowsOf);
   const hasPrincipals = rows.some((row) => row.slice(HEADER.length).some((cell) => cell !== ''));
   const header = hasPrincipals ? [...HEADER, ...PRINCIPALS] : HEADER;
   if (rows.length > 0)
     writeTable({ header, rows: rows.map((row) => row.slice(0, header.length)), layout: LAYOUT });
-  else if (waits.missing.length === 0) printHint('Nobody is blocked.');
+  else if (waits.missing.length === 0 && !waits.truncated) printHint('Nobody is blocked.');
   if (waits.cycles.length > 0 && isTerminal()) process.stdout.write('\n');
   for (const cycle of waits.cycles) process.stdout.write(`Possible deadlock: ${printable(pathOf(cycle))}\n`);
   if (waits.truncated)
     process.stderr.write(noticeLine('more locks have waiters: give a prefix, or raise --limit'));
-  if (waits.missing.length > 0) process.stderr.write(noticeLine(showMissing(waits.missing)));
+  for (const { name, waiters, queueLength } of waits.locks) {
+    if (waiters.length < WAITERS_SHOWN_MAX || waiters.length === queueLength) continue;
+    const notice = `${quoted(name)} has ${queueLength} waiters, of which ${waiters.length} are shown`;
+    process.stderr.write(noticeLine(notice));
+  }
 }
 
 /** One row per waiter, with the oldest holder. */

@@ -59,6 +59,7 @@ export function showWaited({ waitedMs, waitedAtLeast }: Waiter): string {
 
 const LACKING: Readonly<Record<string, string>> = {
   slots: 'some slots are changing owners, or have not been searched yet',
+  claims: 'not all claims could be searched for deadlocks',
   waiters: 'some waiters are reconnecting',
   sessions: 'the owners of some sessions could not be read',
 };

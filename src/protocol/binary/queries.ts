@@ -10,7 +10,8 @@
  *   activity  log2(historyMs):u8, or 0                                                     json-response.ts
  *   relay     0:u16                             metadata: the call                         json-response.ts
  *   top       order:u8 isHistory:u8 limit:u16   key: the prefix                            top.ts
- *   waits     withStandbys:u8 0:u56             key: `readable`; metadata: `prefix`        waits.ts
+ *   waits     withStandbys:u8 0:u56             key: `readable`; metadata: `prefix`;       waits.ts
+ *                                               owner: `prefixFilter`
  */
 import { Buffer } from 'node:buffer';
 import { Kind, Op } from '../../platform/op.ts';
@@ -59,6 +60,8 @@ export interface BusiestQuery extends TopQuery {
 export interface WaitsQuery {
   readonly type: 'waits';
   readonly readable: Uint8Array;
+  /** Narrows `readable` (prefix-filter.ts). 0.13.0 ignores it. */
+  readonly prefixFilter: Uint8Array;
   /** Begins with `readable`. */
   readonly prefix: Uint8Array;
   readonly withStandbys: boolean;
@@ -118,8 +121,10 @@ export function readQuery(op: Op): Query {
       return { type, prefix, cursor: { slot: op.argument, key: metadata }, limit: op.ttlMs };
     case 'sessions':
       return { type, owner: string(op.ownerAt, op.ownerLength) };
-    case 'waits':
-      return { type, readable: prefix, prefix: metadata, withStandbys: token[0] === 1 };
+    case 'waits': {
+      const prefixFilter = string(op.ownerAt, op.ownerLength);
+      return { type, readable: prefix, prefixFilter, prefix: metadata, withStandbys: token[0] === 1 };
+    }
     case 'activity':
       return { type, historyMs: token[0] === 0 ? 0 : 2 ** token[0] };
     case 'relay':
@@ -154,7 +159,12 @@ export function queryOp(query: Query, op = new Op()): Op {
       return withStrings(op, { token: new Uint8Array(6), owner: query.owner });
     case 'waits': {
       const token = new Uint8Array(8).fill(Number(query.withStandbys), 0, 1);
-      return withStrings(op, { key: query.readable, token, metadata: query.prefix });
+      return withStrings(op, {
+        key: query.readable,
+        token,
+        owner: query.prefixFilter,
+        metadata: query.prefix,
+      });
     }
     case 'activity': {
       const exponent = Math.ceil(Math.log2(Math.max(1, query.historyMs)));

@@ -25,12 +25,27 @@ export interface WorkersLock extends Omit<WaitedLock, 'name' | 'holders' | 'wait
   readonly waiters: readonly (Waiter & Identified)[];
 }
 
+/** A holder or waiter, with only what tells its owner. */
+export interface Claimant extends Identified {
+  readonly owner: string;
+}
+
+/** The claims that count in a cycle, but are beyond a lock's listed holders and waiters. Equal ones appear once. */
+export interface Unlisted {
+  readonly holders: readonly Claimant[];
+  readonly waiters: readonly Claimant[];
+}
+
 export interface WaitsResponse {
   /** The slots that were searched. */
   readonly slots: readonly number[];
   readonly locks: readonly WorkersLock[];
-  /** Locks were left out, to bound the response. */
+  /** By the key of a lock. Not a member of the lock, because 0.13.0 would show that. Absent from its responses. */
+  readonly unlisted?: readonly (readonly [key: string, Unlisted])[];
+  /** Locks with the wanted prefix were left out, to bound the response. For 0.13.0: any locks. */
   readonly isTruncated: boolean;
-  /** Waiters were left out because their clients are reconnecting, so that they may be standbys. */
+  /** Locks that may be part of a cycle were left out. */
+  readonly isSearchCut?: boolean;
+  /** The clients of some waiters are reconnecting, so it is unknown whether they are standbys. */
   readonly lacksWaiters: boolean;
 }

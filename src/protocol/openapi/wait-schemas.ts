@@ -10,9 +10,9 @@ export const cycle = z
 
 export const waits = z.object({
   locks: z.array(waitedLock).describe('Longest wait first'),
-  truncated: z.boolean().describe('More locks have waiters than were listed, or searched for cycles'),
+  truncated: z.boolean().describe('More locks have waiters than were listed'),
   cycles: z.array(cycle),
   missing: z
     .array(z.string())
-    .describe('Empty if the result is complete. Else process ids, or slots, waiters or sessions'),
+    .describe('Empty if the result is complete. Else process ids, or slots, claims, waiters or sessions'),
 });

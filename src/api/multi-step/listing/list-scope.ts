@@ -26,7 +26,7 @@ export class ListScope {
    * Sorted prefixes, one of which a key must begin with; none is a prefix of another. undefined if
    * `keyPrefix` alone is enough.
    */
-  private readonly within: readonly Buffer[] | undefined;
+  readonly within: readonly Buffer[] | undefined;
 
   /** Returns undefined if the caller may not see any lock with this prefix. */
   static of(identity: Identity, prefix: Buffer): ListScope | undefined {

@@ -3,6 +3,7 @@
  * round trip. It visits only the rows of contended locks.
  */
 import { Buffer } from 'node:buffer';
+import { heldFor } from '../../../lock/claim-ops.ts';
 import { latin1 } from '../../../lock/latin1.ts';
 import { countHolders, delayLeftMs } from '../../../lock/lock-view.ts';
 import type { Slot } from '../../../lock/slot.ts';
@@ -11,8 +12,10 @@ import { waitedMs } from '../../../lock/wait-times.ts';
 import { LIMITS } from '../../../platform/limits.ts';
 import type { Op } from '../../../platform/op.ts';
 import { writeJsonResponse } from '../../../protocol/binary/json-response.ts';
+import { PrefixFilter } from '../../../protocol/binary/prefix-filter.ts';
 import type { WaitsQuery } from '../../../protocol/binary/queries.ts';
-import type { WaitsResponse, WorkersLock } from '../../../protocol/binary/waits.ts';
+import type { Claimant, Unlisted, WaitsResponse, WorkersLock } from '../../../protocol/binary/waits.ts';
+import { decodeText } from '../../../protocol/field-checks.ts';
 import type { ScannedSlots } from '../activity/longest-held.ts';
 import { committedHolders, describeHeld, describeWaiter, holderOf, identify } from './describe-claims.ts';
 import type { Round } from './round.ts';
@@ -49,35 +52,44 @@ export function* respondWithWaits(
     yield;
   }
   const locks: WorkersLock[] = [];
+  const unlisted: [string, Unlisted][] = [];
   let claims = 0;
-  let isTruncated = false;
   for (const found of search.ranked()) {
     if (locks.length > LIMITS.listLimitMax || claims >= CLAIMS_MAX) {
-      isTruncated = true;
-      break;
+      search.leaveOut(found);
+      continue;
     }
     const slot = worker.armedSlot(found.slot);
     if (slot === undefined && slots.includes(found.slot)) slots.splice(slots.indexOf(found.slot), 1);
-    const lock = slot && describeLock(slot, found, query, worker.clock.now());
-    if (lock === undefined) continue;
+    const described = slot && describeLock(slot, found, query, worker.clock.now());
+    if (described === undefined) continue;
+    const { lock, rest } = described;
+    const restCount = rest.holders.length + rest.waiters.length;
     locks.push(lock);
-    claims += lock.holders.length + lock.waiters.length;
+    if (restCount > 0) unlisted.push([lock.key, rest]);
+    claims += lock.holders.length + lock.waiters.length + restCount;
     yield;
   }
-  const response: WaitsResponse = { slots, locks, isTruncated, lacksWaiters: search.lacksWaiters };
+  const { isTruncated, isCut: isSearchCut, lacksWaiters } = search;
+  const response: WaitsResponse = { slots, locks, unlisted, isTruncated, isSearchCut, lacksWaiters };
   const start = writeJsonResponse(round.responses, op.id, JSON.stringify(response));
   round.add(op, 0, 0, start);
   return costMsOf(claims, round.responses.length - start);
 }
 
 class Search {
+  /** See `WaitsResponse` for these three. */
+  isTruncated = false;
+  isCut = false;
   lacksWaiters = false;
   private readonly readable: string;
+  private readonly prefixes: PrefixFilter;
   private readonly wanted: string;
   private readonly withStandbys: boolean;
   private found: Found[] = [];
 
-  constructor({ readable, prefix, withStandbys }: WaitsQuery) {
+  constructor({ readable, prefixFilter, prefix, withStandbys }: WaitsQuery) {
+    this.prefixes = new PrefixFilter(prefixFilter);
     this.readable = Buffer.from(readable).toString('latin1');
     this.wanted = Buffer.from(prefix).toString('latin1');
     this.withStandbys = withStandbys;
@@ -89,13 +101,19 @@ class Search {
       const key = latin1(slot.bytes, slot.keyAt(row), slot.keyLength(row));
       // A prefix without a namespace also matches keys of other namespaces, which have a 0 byte after it.
       if (!key.startsWith(this.readable) || key.includes('\0', this.readable.length)) continue;
+      if (!this.prefixes.mayMatch(Buffer.from(key, 'latin1'))) continue;
       const isWanted = key.startsWith(this.wanted);
       const longestMs = this.longestWaitMs(slot, lock, isWanted, now);
       if (longestMs >= (isWanted ? 0 : LIMITS.cycleWaitMsMin))
         this.found.push({ slot: slot.number, hash: slot.hash(row), key, longestMs, isWanted });
     }
     if (this.found.length > 4 * LIMITS.listLimitMax)
-      this.found = this.ranked().slice(0, 2 * LIMITS.listLimitMax);
+      for (const found of this.ranked().splice(2 * LIMITS.listLimitMax)) this.leaveOut(found);
+  }
+
+  leaveOut({ isWanted, longestMs }: Found): void {
+    this.isTruncated ||= isWanted;
+    this.isCut ||= longestMs >= LIMITS.cycleWaitMsMin;
   }
 
   /** The wanted locks first, and among equals the longest wait. */
@@ -110,7 +128,9 @@ class Search {
       const client = slot.extras.attached.get(row);
       if (isShown(slot, row, this.withStandbys))
         longestMs = Math.max(longestMs, client === undefined ? 0 : waitedMs(slot, row, client, now));
-      else if (client === undefined && isWanted) this.lacksWaiters = true;
+      if (client !== undefined) continue;
+      if (isWanted) this.lacksWaiters = true;
+      else this.isCut = true;
     }
     return longestMs;
   }
@@ -126,12 +146,12 @@ function describeLock(
   { key, hash }: Found,
   query: WaitsQuery,
   now: number,
-): WorkersLock | undefined {
+): { lock: WorkersLock; rest: Unlisted } | undefined {
   const row = slot.find(Buffer.from(key, 'latin1'), 0, key.length, hash);
   const queue = [...(slot.contendedLockOf(row)?.waiters ?? [])];
   const shown = queue.filter((waiter) => isShown(slot, waiter, query.withStandbys));
   if (shown.length === 0) return undefined;
-  return {
+  const lock: WorkersLock = {
     key,
     limit: slot.limit(shown[0]) || undefined,
     holders: committedHolders(slot, row, LIMITS.waitersShownMax).map((holder) => ({
@@ -146,4 +166,26 @@ function describeLock(
     queueLength: queue.length,
     delayEndsInMs: delayLeftMs(slot, row, now) || undefined,
   };
+  return { lock, rest: unlistedOf(slot, row, shown, now) };
+}
+
+function unlistedOf(slot: Slot, row: number, shown: readonly number[], now: number): Unlisted {
+  const countsInCycle = (waiter: number): boolean => {
+    const client = slot.extras.attached.get(waiter);
+    return client?.isStandby === false && waitedMs(slot, waiter, client, now) >= LIMITS.cycleWaitMsMin;
+  };
+  if (!shown.some(countsInCycle)) return { holders: [], waiters: [] };
+  const holders = committedHolders(slot, row, Infinity)
+    .slice(LIMITS.waitersShownMax)
+    .filter((holder) => heldFor(slot, holder, now) >= LIMITS.cycleWaitMsMin);
+  const waiters = shown.slice(LIMITS.waitersShownMax).filter(countsInCycle);
+  return { holders: distinctClaimants(slot, holders), waiters: distinctClaimants(slot, waiters) };
+}
+
+function distinctClaimants(slot: Slot, rows: readonly number[]): Claimant[] {
+  const claimants = rows.map((row) => ({
+    owner: decodeText(slot.bytes, slot.ownerAt(row), slot.ownerLength(row)),
+    ...identify(slot, row),
+  }));
+  return [...new Map(claimants.map((one) => [JSON.stringify(one), one])).values()];
 }

@@ -7,7 +7,7 @@ const LONG = 5_000;
 function lock(name: string, holders: readonly string[], waiters: readonly string[]) {
   return {
     name,
-    holders: holders.map((owner) => ({ owner })),
+    holders: holders.map((owner) => ({ owner, heldMs: LONG })),
     waiters: waiters.map((owner) => ({ owner, waitedMs: LONG })),
   };
 }
@@ -16,6 +16,11 @@ test('two readers that both want to write block each other', () => {
   expect(findCycles([lock('x', ['a', 'b'], ['a', 'b'])])).toEqual([
     { owners: ['a', 'b'], locks: ['x', 'x'] },
   ]);
+});
+
+test('two replicas that take turns with a busy semaphore are no cycle', () => {
+  const holders = ['a', 'b'].map((owner) => ({ owner, heldMs: 1_000 }));
+  expect(findCycles([{ ...lock('mail', [], ['a', 'b']), holders }])).toEqual([]);
 });
 
 test('a ring of 20,000 owners is one cycle', () => {
@@ -32,7 +37,9 @@ test('every reported cycle exists, and every group of owners that block each oth
     standby: fc.constantFrom(true, undefined, undefined, undefined),
   });
   const claims = fc.record({
-    holders: fc.array(fc.record({ owner }), { maxLength: 2 }),
+    holders: fc.array(fc.record({ owner, heldMs: fc.constantFrom(LONG - 1, LONG, LONG, LONG) }), {
+      maxLength: 2,
+    }),
     waiters: fc.array(waiter, { maxLength: 3 }),
   });
   let found = 0;
@@ -41,7 +48,9 @@ test('every reported cycle exists, and every group of owners that block each oth
     const edges = locks.flatMap(({ name, holders, waiters }) =>
       waiters
         .filter((one) => one.waitedMs === LONG && !one.standby)
-        .flatMap((one) => holders.map((holder) => [one.owner, name, holder.owner]))
+        .flatMap((one) =>
+          holders.filter(({ heldMs }) => heldMs === LONG).map((holder) => [one.owner, name, holder.owner]),
+        )
         .filter(([from, , to]) => from !== to && from !== '' && to !== ''),
     );
     const reached = (start: string): Set<string> => {
@@ -62,6 +71,6 @@ test('every reported cycle exists, and every group of owners that block each oth
         );
     found += cycles.length;
   });
-  await fc.assert(property, { seed: 1, numRuns: 1_000 });
+  await fc.assert(property, { seed: 1, numRuns: 3_000 });
   expect(found).toBeGreaterThan(50);
 });

@@ -1,13 +1,13 @@
 /** Finds possible deadlocks: owners of which each waits for a lock that the next one holds. */
 import { LIMITS } from '../../../../platform/limits.ts';
 import type { Cycle } from '../../../../protocol/responses.ts';
-import type { Waiter } from '../../../../protocol/claim-fields.ts';
+import type { Held, Waiter } from '../../../../protocol/claim-fields.ts';
 
 const CYCLES_MAX = 100;
 
 interface Lock {
   readonly name: string;
-  readonly holders: readonly { readonly owner: string }[];
+  readonly holders: readonly (Pick<Held, 'heldMs'> & { readonly owner: string })[];
   readonly waiters: readonly Pick<Waiter, 'owner' | 'waitedMs' | 'standby'>[];
 }
 
@@ -65,12 +65,16 @@ function awaitedLocks(locks: readonly Lock[]): Map<string, Set<Lock>> {
   return awaited;
 }
 
-/** The other owners that hold what `owner` waits for, and that wait themselves. */
+/**
+ * The other owners that hold what `owner` waits for, and that wait themselves. A young claim doesn't count: the
+ * replicas that share a busy semaphore all hold and wait at once, but each of their claims soon ends.
+ */
 function* blockersOf(
   owner: string,
   awaited: ReadonlyMap<string, ReadonlySet<Lock>>,
 ): Generator<readonly [lock: string, holder: string], undefined> {
   for (const { name, holders } of awaited.get(owner)!)
     for (const holder of holders)
-      if (holder.owner !== owner && awaited.has(holder.owner)) yield [name, holder.owner];
+      if (holder.owner !== owner && holder.heldMs >= LIMITS.cycleWaitMsMin && awaited.has(holder.owner))
+        yield [name, holder.owner];
 }
