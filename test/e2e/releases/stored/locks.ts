@@ -113,11 +113,12 @@ export async function writeLater(http: HttpClient): Promise<void> {
   await expectStatus(http.release(`${PREFIX}keyed`, lockToken), 204);
 }
 
-/** Joins the queue, or resumes the existing position in it. */
+/** Joins the queue, or resumes the existing position in it. The second waiter is a standby. */
 function wait(http: HttpClient, name: string): Promise<HttpResponse> {
   const body = { lockToken: token(name), ttlMs: DAY_MS, owner: name, waitMs: 300_000 };
   return http.call('POST', `/v1/locks/${encodeURIComponent(`${PREFIX}waited-for`)}`, {
     body,
+    headers: name === 'waiter-2' ? { 'holdfast-standby': 'true' } : {},
     timeoutMs: body.waitMs,
   });
 }

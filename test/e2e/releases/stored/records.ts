@@ -16,6 +16,9 @@ export interface Records {
   readonly writtenAt: number;
   readonly firings: readonly { readonly key: string; readonly outcome: string }[];
   readonly forced: number;
+  /** Since 0.13.0: a firing that was skipped after an attempt, and the owner of an adopted lock. */
+  readonly skipped?: readonly object[];
+  readonly adopter?: string;
 }
 
 const sessionOf = (fate: string, part: Part): string => `session-${fate}-${part}`;
@@ -44,7 +47,34 @@ export async function writeRecords(http: HttpClient, part: Part): Promise<Record
   await expectStatus(http.call('DELETE', `${lockPath(name)}?force=true&reason=fixture`), 200);
   await lockIn(sessionOf('expired', part), 2_000);
   await until(async () => !(await http.get(sessionOf('expired', part))).body.held);
-  return { writtenAt: Date.now(), firings: await firingsOf(http, part), forced };
+  const firings = await firingsOf(http, part);
+  const [skipped, adopter] = [await skipAttempt(http, part), await adoptLock(http, part)];
+  return { writtenAt: Date.now(), firings, forced, skipped, adopter };
+}
+
+const skippedOf = async (http: HttpClient, part: Part) =>
+  (await expectStatus(http.call('GET', jobPath(`skipped-${part}`)), 200)).firings;
+const ownerOf = async (http: HttpClient, part: Part): Promise<string> =>
+  (await http.get(`adopted-${part}`)).body.holders[0].owner;
+
+async function skipAttempt(http: HttpClient, part: Part): Promise<object[]> {
+  const job = `skipped-${part}`;
+  const { lockToken } = await expectStatus(http.acquire(job, { firing: 'tried', owner: 'cron' }), 201);
+  await expectStatus(http.release(job, lockToken), 204);
+  await expectStatus(http.call('POST', `${jobPath(job)}/skip`, { body: { key: 'tried' } }), 204);
+  return skippedOf(http, part);
+}
+
+async function adoptLock(http: HttpClient, part: Part): Promise<string> {
+  const name = `adopted-${part}`;
+  const { lockToken } = await expectStatus(
+    http.acquire(name, { ttlMs: DAY_MS, owner: 'orders@web-2:4711' }),
+    201,
+  );
+  const body = { newLockToken: token('adopter'), owner: 'jobs@worker-1:9' };
+  const headers = { 'holdfast-lock-token': lockToken };
+  await expectStatus(http.call('POST', `${lockPath(name)}/adopt`, { body, headers }), 200);
+  return ownerOf(http, part);
 }
 
 export async function expectRecords(http: HttpClient, part: Part, stored: Records): Promise<void> {
@@ -62,6 +92,12 @@ export async function expectRecords(http: HttpClient, part: Part, stored: Record
   const renewed = await expectStatus(http.session('PUT', sessionOf('forced', part)), 200);
   expect(renewed.forced).toEqual([stored.forced]);
   await expectStatus(http.session('PUT', sessionOf('expired', part)), 410);
+
+  if (stored.skipped === undefined) return;
+  expect(stored).toMatchObject({ skipped: [{ skipped: true, attempts: 1 }], adopter: 'jobs@worker-1:9' });
+  expect(await skippedOf(http, part)).toMatchObject(stored.skipped);
+  expect(await ownerOf(http, part)).toBe(stored.adopter);
+  await expectStatus(http.renew(`adopted-${part}`, token('adopter')), 200);
 }
 
 /** For the data of releases that stored no times. */
