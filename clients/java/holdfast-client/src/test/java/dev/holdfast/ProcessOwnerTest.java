@@ -12,7 +12,7 @@ import org.junit.jupiter.api.Test;
 class ProcessOwnerTest {
   @Test
   void isCleanedAndCutAsInEveryClient() throws Exception {
-    Path cases = Path.of("../../../test/clients/default-owners.json");
+    Path cases = Path.of("../../../test/conformance/default-owners.json");
     assumeTrue(Files.exists(cases), "the cases are only in the repository");
     for (Object row : (List<?>) Json.read(Files.readString(cases))) {
       List<?> one = (List<?>) row;
