@@ -21,6 +21,8 @@ import {
   MAVEN_FLAGS,
   QUICK_JAVA,
 } from '../../harness/servers/programs/java.ts';
+import { startRedis } from '../../harness/servers/redis.ts';
+import type { RedisServer } from '../../src/cli/dev/servers/redis.ts';
 import { startRestored } from './restored-server.ts';
 import { javaMissing, run } from './toolchains.ts';
 import { until } from '../../harness/patience.ts';
@@ -40,6 +42,7 @@ const PATIENTLY = { timeout: 120_000, interval: 50 };
 
 let folder: Awaited<ReturnType<typeof temporaryFolder>>;
 let server: HoldfastServer;
+let redis: RedisServer;
 let report: string;
 let guide: string;
 let java: string[];
@@ -144,6 +147,54 @@ function scheduledProgramOf(example: string): string {
     }`;
 }
 
+/**
+ * In each round, the beans of the guide for moving from Redis take a lock, and the program prints who has it. A
+ * provider on Holdfast stands in for ShedLock's provider for Redis.
+ */
+function movingProgramOf(guide: string): string {
+  const imports = [
+    'dev.holdfast.shedlock',
+    'dev.holdfast.spring',
+    'java.time',
+    'org.springframework.beans.factory.annotation',
+    'org.springframework.data.redis.connection',
+    'org.springframework.data.redis.connection.lettuce',
+    'org.springframework.integration.redis.util',
+    'org.springframework.integration.support.locks',
+  ];
+  return `package moving; ${[...GUIDE_IMPORTS, ...imports].map((name) => `import ${name}.*;`).join('')}
+    ${/^```java\n(.*?)^```/ms.exec(guide)![1]}
+    class RedisLockProvider extends HoldfastLockProvider {
+      RedisLockProvider(RedisConnectionFactory redis) { super(Moving.client, "old:"); }
+    }
+    class Moving {
+      static final Holdfast client = Holdfast.connect("${server.url}");
+      public static void main(String[] args) {
+        for (var round : List.of("redis", "both", "holdfast")) {
+          System.setProperty("lock.round", round);
+          var redis = new LettuceConnectionFactory("127.0.0.1", ${redis.port});
+          try (var spring = new AnnotationConfigApplicationContext()) {
+            spring.registerBean(Holdfast.class, () -> Holdfast.connect("${server.url}"));
+            spring.registerBean(LettuceConnectionFactory.class, () -> redis);
+            spring.register(Locks.class);
+            spring.refresh();
+            var lock = spring.getBean(LockRegistry.class).obtain("moving");
+            lock.lock();
+            var times = new LockConfiguration(Instant.now(), "moving", Duration.ofHours(1), Duration.ZERO);
+            var job = spring.getBean(LockProvider.class).lock(times).orElseThrow();
+            var line = new ArrayList<>(List.of(round));
+            if (redis.getConnection().keyCommands().exists("shop:moving".getBytes())) line.add("Redis");
+            for (var name : List.of("shop:moving", "old:moving", "job-lock:default:moving"))
+              if (!client.get(name).holders().isEmpty()) line.add(name);
+            System.out.println(line);
+            job.unlock();
+            lock.unlock();
+          }
+        }
+      }
+    }`;
+}
+
 function startApplication(url: string, { onTestFinished }: TestContext, ...command: string[]) {
   const args = [...java.slice(1), ...command];
   const env = { ...process.env, HOLDFAST_TEST_URL: url };
@@ -160,11 +211,15 @@ describe.skipIf(javaMissing).concurrent('Java', () => {
   beforeAll(async () => {
     folder = await temporaryFolder();
     server = await startRestored(folder.path, ['--allow-host', 'locks.test']);
+    redis = await startRedis(folder.path);
     await copyJavaSources(folder.path);
     const cases = 'test/conformance/default-owners.json';
     await cp(join(ROOT, cases), join(folder.path, cases));
     const build = ['mvn', ...MAVEN_FLAGS, 'verify'];
-    report = await run(folder.path, build, { HOLDFAST_TEST_URL: server.url });
+    report = await run(folder.path, build, {
+      HOLDFAST_TEST_URL: server.url,
+      HOLDFAST_TEST_REDIS_PORT: String(redis.port),
+    });
     const modules = ['holdfast-shedlock', 'holdfast-spring-integration', 'holdfast-client'];
     const paths = modules.map((module) => classPathOf(join(folder.path, 'clients/java', module, 'target')));
     java = [...QUICK_JAVA, '-cp', [folder.path, ...(await Promise.all(paths))].join(delimiter)];
@@ -172,6 +227,9 @@ describe.skipIf(javaMissing).concurrent('Java', () => {
     await mkdir(join(folder.path, 'shop'));
     await writeFile(join(folder.path, 'shop/Jobs.java'), stoppingProgramOf(guide));
     await writeFile(join(folder.path, 'Guide.java'), programOf(guide));
+    await mkdir(join(folder.path, 'moving'));
+    const moving = await readFile(join(ROOT, 'docs/guides/moving-from-redis.md'), 'utf8');
+    await writeFile(join(folder.path, 'moving/Moving.java'), movingProgramOf(moving));
     await mkdir(join(folder.path, 'nightly'));
     const example = await readFile(join(ROOT, 'examples/jobs/NightlyReport.java'), 'utf8');
     await writeFile(join(folder.path, 'nightly/Reports.java'), scheduledProgramOf(example));
@@ -181,12 +239,14 @@ describe.skipIf(javaMissing).concurrent('Java', () => {
       '-proc:none',
       'Guide.java',
       'shop/Jobs.java',
+      'moving/Moving.java',
       'nightly/Reports.java',
     ]);
   });
 
   afterAll(async () => {
     await server?.kill();
+    await redis?.stop();
     await folder?.remove();
   });
 
@@ -199,6 +259,14 @@ describe.skipIf(javaMissing).concurrent('Java', () => {
     expect((await run(folder.path, [...java, 'Guide'])).trim().split('\n')).toEqual([
       expect.stringMatching(/^saving with fencing token \d{16}$/),
       'sending invoices',
+    ]);
+  });
+
+  test('the beans for moving from Redis take the locks of each round, under the keys that Redis has', async () => {
+    expect((await run(folder.path, [...java, 'moving.Moving'])).trim().split('\n')).toEqual([
+      '[redis, Redis, old:moving]',
+      '[both, Redis, shop:moving, old:moving, job-lock:default:moving]',
+      '[holdfast, shop:moving, job-lock:default:moving]',
     ]);
   });
 

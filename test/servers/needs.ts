@@ -66,6 +66,7 @@ export const NEEDS: readonly (readonly [paths: RegExp, needs: readonly Need[]])[
   [/(python-hosts|frameworks)\.clients/, ['PYTHON_HOSTS']],
   [/schedulers\.clients/, [...tools('supercronic'), provideNodeCron]],
   [/moving-from-redis\.clients/, ['REDIS_SERVER', provideRedisPy]],
+  [/java\.clients/, ['REDIS_SERVER']],
   [/(maintenance|restore-places|backups|operations)\.etcd|helm\.tools/, tools('etcdutl')],
   [/etcd-upgrade\.etcd/, tools('etcd-3.6', 'etcd-3.7')],
   [/soak\.audit/, ['REDIS_SERVER']],

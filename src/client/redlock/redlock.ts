@@ -124,9 +124,17 @@ export default class Redlock extends EventEmitter {
   readonly clients: Set<Holdfast>;
   readonly settings: Settings;
   readonly #holdfast: Holdfast;
+  readonly #keyPrefix: string;
 
-  /** Accepts one client, alone or in a list, because the service needs no quorum of clients. */
-  constructor(holdfast: Holdfast | Iterable<Holdfast>, settings: Partial<Settings> = {}) {
+  /**
+   * Accepts one client, alone or in a list, because the service needs no quorum of clients.
+   *
+   * `keyPrefix` takes the place of ioredis's option: a lock's name is that prefix and then its resource.
+   */
+  constructor(
+    holdfast: Holdfast | Iterable<Holdfast>,
+    settings: Partial<Settings> & { readonly keyPrefix?: string | undefined } = {},
+  ) {
     super();
     this.clients = new Set(
       Symbol.iterator in Object(holdfast) ? (holdfast as Holdfast[]) : [holdfast as Holdfast],
@@ -135,6 +143,10 @@ export default class Redlock extends EventEmitter {
     if (this.clients.size !== 1 || typeof this.#holdfast?.acquireAll !== 'function') {
       throw new TypeError('Redlock needs exactly one client of holdfast/client, instead of Redis clients');
     }
+    const { keyPrefix = '' } = settings;
+    if (typeof keyPrefix !== 'string')
+      throw new TypeError(`keyPrefix must be a string, not ${inspect(keyPrefix)}`);
+    this.#keyPrefix = keyPrefix;
     this.settings = settingsOf(settings);
     // Without a listener, Node would throw each emitted error.
     this.on('error', () => {});
@@ -149,7 +161,7 @@ export default class Redlock extends EventEmitter {
   async acquire(resources: string[], duration: number, settings?: Partial<Settings>): Promise<Lock> {
     checkDuration(duration);
     const [locks, { attempts }] = await this.#acquire(resources, duration, settings, 0);
-    const tokens = new Map(namesOf(resources).map((name, i) => [name, locks[i].lockToken]));
+    const tokens = new Map(namesOf(resources, this.#keyPrefix).map((name, i) => [name, locks[i].lockToken]));
     const value = [...tokens.keys()]
       .sort()
       .map((name) => tokens.get(name))
@@ -162,7 +174,9 @@ export default class Redlock extends EventEmitter {
     lock.invalidate();
     const [, result] = await this.#execute(async () => {
       if (isHeldHere(lock)) return lock.locks.release();
-      await allSettled(claimsOf(lock).map(([name, token]) => this.#holdfast.release(name, token)));
+      await allSettled(
+        claimsOf(lock, this.#keyPrefix).map(([name, token]) => this.#holdfast.release(name, token)),
+      );
     });
     return result;
   }
@@ -233,7 +247,7 @@ export default class Redlock extends EventEmitter {
     return this.#execute(() =>
       acquireEmptyHanded({
         host: Reflect.get(this.#holdfast, HOST) ?? systemHost(),
-        names: namesOf(resources),
+        names: namesOf(resources, this.#keyPrefix),
         waitMs,
         timeoutMs: TIMEOUT_MS,
         options: { ttlMs, maxHoldMs },
@@ -253,7 +267,9 @@ export default class Redlock extends EventEmitter {
       return lock.locks.remainingMs();
     }
     const sentAt = performance.now();
-    const renewals = claimsOf(lock).map(([name, token]) => this.#holdfast.renew(name, token, { ttlMs }));
+    const renewals = claimsOf(lock, this.#keyPrefix).map(([name, token]) =>
+      this.#holdfast.renew(name, token, { ttlMs }),
+    );
     const shortestMs = Math.min(
       ttlMs,
       ...(await Promise.all(renewals)).map(({ expiresInMs }) => expiresInMs),
@@ -299,8 +315,8 @@ function ttlOf(duration: number): number {
 }
 
 /** Redlock allows duplicate resources, and Redis converts numbers to strings. */
-function namesOf(resources: readonly string[]): string[] {
-  return [...new Set(Array.from(resources, String))];
+function namesOf(resources: readonly string[], keyPrefix: string): string[] {
+  return [...new Set(Array.from(resources, (resource) => keyPrefix + String(resource)))];
 }
 
 /**
@@ -312,8 +328,8 @@ function isHeldHere({ locks }: Lock): boolean {
 }
 
 /** The name and the lock token of each resource. */
-function claimsOf({ resources, value }: Lock): [name: string, token: string][] {
-  const names = namesOf(resources).sort();
+function claimsOf({ resources, value }: Lock, keyPrefix: string): [name: string, token: string][] {
+  const names = namesOf(resources, keyPrefix).sort();
   const tokens = value ? value.split(SEPARATOR) : [];
   if (tokens.length !== names.length) {
     throw new Error(`the value belongs to a lock with ${tokens.length} resources, not ${names.length}`);

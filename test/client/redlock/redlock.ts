@@ -90,6 +90,20 @@ test('using passes the fencing tokens in the order of the resources, and the rea
   expect(isChecked).toBe(true);
 });
 
+test('keyPrefix begins every name, also for a lock that was built from a value', async () => {
+  const client = live.client();
+  const [mine, other] = [1, 2].map(() => new Redlock(live.client(), { keyPrefix: 'shop:' }));
+  const { resources, value, expiration } = await mine.acquire(['prefixed'], 60_000);
+  expect(resources).toEqual(['prefixed']);
+  expect((await client.get('shop:prefixed')).held).toBe(true);
+  expect((await client.get('prefixed')).held).toBe(false);
+  const extended = await new Lock(other, resources, value, [], expiration).extend(600_000);
+  expect((await client.get('shop:prefixed')).holders[0].expiresInMs).toBeGreaterThan(60_000);
+  await extended.release();
+  expect(await mine.using(resources, 5_000, async (_, [lock]) => lock.name)).toBe('shop:prefixed');
+  expect(() => new Redlock(client, { keyPrefix: 7 as never })).toThrow('keyPrefix must be a string');
+});
+
 test('logging a lock does not show its value', async () => {
   const lock = await redlockOf().acquire(['logged'], 60_000);
   expect(inspect(lock, { depth: Infinity }) + JSON.stringify(lock)).not.toContain(lock.value);

@@ -12,9 +12,9 @@ import net.javacrumbs.shedlock.core.SimpleLock;
 import net.javacrumbs.shedlock.support.LockException;
 
 /**
- * Keeps ShedLock's locks in Holdfast, each as a {@link Lease} under its own name. As in ShedLock's
- * own providers, lockAtLeastFor counts from the attempt. lockAtMostFor counts from the grant. Both
- * run on a monotonic clock.
+ * Keeps ShedLock's locks in Holdfast, each as a {@link Lease}. As in ShedLock's own providers,
+ * lockAtLeastFor counts from the attempt. lockAtMostFor counts from the grant. Both run on a
+ * monotonic clock.
  *
  * <p>A lockAtMostFor of more than 24 hours throws {@link IllegalArgumentException}. Extending a
  * lock replaces both times, counted from then. After an extension had to be sent twice, a longer
@@ -36,15 +36,25 @@ import net.javacrumbs.shedlock.support.LockException;
  */
 public class HoldfastLockProvider implements ExtensibleLockProvider {
   private final Holdfast client;
+  private final String prefix;
 
   /** The provider does not close the client. Closing it releases no lock of a running job. */
   public HoldfastLockProvider(Holdfast client) {
+    this(client, "");
+  }
+
+  /**
+   * A lock's name is the prefix and then ShedLock's name. ShedLock's providers for Redis have the
+   * prefix "job-lock:default:" by default.
+   */
+  public HoldfastLockProvider(Holdfast client, String prefix) {
     this.client = requireNonNull(client, "client");
+    this.prefix = requireNonNull(prefix, "prefix");
   }
 
   @Override
   public Optional<SimpleLock> lock(LockConfiguration configuration) {
-    var params = JobLock.Params.of(configuration);
+    var params = JobLock.Params.of(prefix, configuration);
     try {
       return client
           .tryLease(params.name(), params.atMost())

@@ -24,20 +24,20 @@ final class JobLock implements SimpleLock {
 
   /** A configuration, with the end of lockAtLeastFor on the monotonic clock. */
   record Params(String name, Duration atMost, long atLeastUntilNanos) {
-    static Params of(LockConfiguration configuration) {
+    static Params of(String prefix, LockConfiguration configuration) {
+      String name = prefix + configuration.getName();
       Duration atLeast = configuration.getLockAtLeastFor();
       Duration left = Duration.between(ClockProvider.now(), configuration.getLockAtLeastUntil());
       Duration atMost = configuration.getLockAtMostFor();
       if (atMost.compareTo(Lease.DURATION_MAX) > 0) {
         throw new IllegalArgumentException(
             describe(
-                configuration.getName(),
-                "has lockAtMostFor " + atMost + ", but Holdfast allows at most 24 hours"));
+                name, "has lockAtMostFor " + atMost + ", but Holdfast allows at most 24 hours"));
       }
       // The wall clock may have been set back since the attempt.
       long leftNanos =
           left.isNegative() ? 0 : (left.compareTo(atLeast) < 0 ? left : atLeast).toNanos();
-      return new Params(configuration.getName(), atMost, System.nanoTime() + leftNanos);
+      return new Params(name, atMost, System.nanoTime() + leftNanos);
     }
 
     Duration atLeastLeft() {
@@ -76,7 +76,7 @@ final class JobLock implements SimpleLock {
   public Optional<SimpleLock> extend(Duration atMost, Duration atLeast) {
     checkValid();
     Params next =
-        Params.of(new LockConfiguration(ClockProvider.now(), params.name, atMost, atLeast));
+        Params.of("", new LockConfiguration(ClockProvider.now(), params.name, atMost, atLeast));
     for (boolean isFirst = true; ; isFirst = false) {
       try {
         if (!lease.endIn(atMost)) {

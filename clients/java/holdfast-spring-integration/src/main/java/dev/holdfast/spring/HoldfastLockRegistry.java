@@ -59,7 +59,7 @@ public class HoldfastLockRegistry
   /** The key's toString must be the same in every JVM. All objects for one key are equal. */
   @Override
   public DistributedLock obtain(Object lockKey) {
-    return new RegistryLock(requestOf(lockKey));
+    return lockOf(lockKey);
   }
 
   /**
@@ -84,6 +84,10 @@ public class HoldfastLockRegistry
   /** Does nothing, because the registry keeps nothing of a lock that is not held. */
   @Override
   public void expireUnusedOlderThan(long age) {}
+
+  RegistryLock lockOf(Object key) {
+    return new RegistryLock(requestOf(key));
+  }
 
   private LockRequest<HeldLock> requestOf(Object key) {
     return options.apply(client.lock(prefix + keys.textOf(key)).lockDelay(LOCK_DELAY));

@@ -121,6 +121,10 @@ final class RegistryLock implements DistributedLock {
     return lock.toString();
   }
 
+  boolean isLockedByCurrentThread() {
+    return lock.isLockedByCurrentThread();
+  }
+
   /** Returns the lock to enter, after renewing the current thread's hold if that can expire. */
   private HoldfastLock prepare() {
     if (canExpire()) {
