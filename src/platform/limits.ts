@@ -113,6 +113,8 @@ export const LIMITS = {
   processLargeStatesBytesMax: 64 * MiB,
   /** How much of an oversized body is read and discarded before the connection is closed. */
   bodyBytesSkippedMax: 8 * MiB,
+  /** Buffers of all bodies that a process is still reading: 64 of the largest batches, or 3 KiB for each socket. */
+  unfinishedBodiesBytesMax: 64 * MiB,
   /** Size of a WebSocket frame, in both the JSON and the binary protocol. */
   frameBytesMax: 1 * MiB,
   /** Default and range of the `request-timeout-ms` setting. The default outlasts a failover. */
@@ -181,7 +183,7 @@ export const LIMITS = {
   waiterPingMs: 1_500,
   /** Its waits are passed over after this much silence, until the client responds. */
   waiterSilenceMs: 5_000,
-  /** How long `node:http` waits for the next request, or for its headers. uWebSockets.js has the same limit built in. */
+  /** How long `node:http` waits for the next request, its headers, or a stalled client. uWebSockets.js has the same limit built in. */
   httpIdleMsMax: 10_000,
   /** How long `node:http` waits for a whole request, so that a trickling body can't hold a connection. */
   httpRequestReadMsMax: 60_000,

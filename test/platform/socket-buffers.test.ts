@@ -25,6 +25,7 @@ test('frees a read buffer only when its messages and pings have been handled', a
   const [sent, received, pongs]: string[][] = [[], [], []];
   let freed = 0;
   freeReadBuffers(ws, socket);
+  ws.on('ping', (payload: Buffer) => ws.pong(Buffer.from(payload)));
   ws.on('message', (message: Buffer) => received.push(message.toString()));
   client.on('pong', (payload) => pongs.push(payload.toString()));
   const read = (bytes: Buffer): void => {

@@ -3,7 +3,6 @@
  * HTTP and WebSockets, and passes them to its core (front-core.ts). It does no other I/O.
  */
 import { setImmediate } from 'node:timers/promises';
-import { randomBytes } from 'node:crypto';
 import type { AuditTrail } from '../../audit/query.ts';
 import type { Callers } from '../../platform/config/access/keys.ts';
 import { LIMITS } from '../../platform/limits.ts';
@@ -79,8 +78,6 @@ export class Front {
   private readonly storage = (): ClusterStorage => (this.dependencies.acceptsPeers() ? 'etcd' : 'embedded');
   private isDismissing = false;
   private socketsWarnedAt = -Infinity;
-  private readonly requestIdPrefix = randomBytes(6).toString('base64url');
-  private requestIds = 0;
 
   constructor(dependencies: FrontDependencies) {
     const { core } = dependencies;
@@ -136,7 +133,6 @@ export class Front {
       audit: dependencies.audit?.responses,
       hasTrail: dependencies.audit !== undefined,
       shardOperations: dependencies.shardOperations,
-      newRequestId: () => `${this.requestIdPrefix}-${(this.requestIds++).toString(36)}`,
       isDraining: this.isDraining,
       endsConnection: () => dependencies.balancer?.endsConnection() ?? false,
       gate: this.gate,

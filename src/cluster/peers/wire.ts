@@ -81,6 +81,7 @@ class WebSocketWire implements Wire {
       freeReadBuffers(this.ws, this.socket!);
       if (!this.isClosed) events.opened();
     });
+    this.ws.on('ping', (payload) => this.ws.pong(Buffer.from(payload)));
     this.ws.on('message', (data, isBinary) => {
       if (this.isClosed) return;
       if (isBinary) return events.message(data as Buffer<ArrayBuffer>);

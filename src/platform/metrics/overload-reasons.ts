@@ -10,6 +10,7 @@ export const OVERLOAD_REASONS = [
   'sockets',
   'expensive_read',
   'access_token',
+  'unfinished_bodies',
   'routing_full',
   'worker_full',
   'memory_full',

@@ -16,11 +16,10 @@ export function freeBuffer({ buffer }: Uint8Array): void {
 /**
  * Makes the messages of an open socket valid only during their events.
  *
- * @param ws must have `autoPong` off, because that would write from a buffer that was read
+ * @param ws must have `autoPong` off, because that would write from a buffer that was read. Respond with a copy.
  */
 export function freeReadBuffers(ws: WebSocket, socket: Socket): void {
   let last: Buffer | undefined;
-  ws.on('ping', (payload) => ws.pong(Buffer.from(payload)));
   ws.on('message', (message: Buffer) => (last = message));
   // Runs after the listener of `ws`, which keeps a chunk that ends within a message.
   socket.on('data', (chunk: Buffer) => {

@@ -7,7 +7,6 @@
  * uWS frees the response object once it has been sent or aborted. It must not be used after that.
  */
 import { isUtf8 } from 'node:buffer';
-import { STATUS_CODES } from 'node:http';
 import { CODES, type ErrorCode, type Problem } from '../../../platform/errors.ts';
 import { LIMITS } from '../../../platform/limits.ts';
 import { detailOf, renderFault, renderProblem } from '../../../protocol/json/response.ts';
@@ -19,28 +18,36 @@ import type { Ability } from '../../../platform/config/access/rights.ts';
 import { KEY_NEEDED } from '../../identity/auth.ts';
 import { describeRequest, FAILURE_STATUS_MIN, type Failures } from '../failures.ts';
 import { type Identity, NO_ACCESS } from '../../identity/identity.ts';
-import { EarlyBody } from './early-body.ts';
+import { type BodyReader, RequestBody } from './request-body.ts';
+import { chooseRequestId, requestIdText } from './request-id.ts';
+import {
+  addHeader,
+  addLine,
+  beginHead,
+  type ClusterHeaders,
+  headerLine,
+  NOT_FOR_RETRY_STATUS,
+  send,
+  sendWithoutBody,
+} from './response-writer.ts';
 import { routeOf } from './request-target.ts';
 import type { HttpRequest, HttpResponse } from '../listeners/listener.ts';
 import type { TokenRejection } from '../../identity/access-tokens.ts';
 import type { Span } from '../../../platform/traces/span.ts';
-import { type ClusterStorage, NEWEST_VERSION } from '../../../protocol/subprotocols.ts';
+import type { Phrase } from '../../../platform/text-writer.ts';
 import type { Traces } from '../../../platform/traces/traces.ts';
+import { atEndOfTurn } from '../listeners/turn.ts';
 import { utf8 } from '../listeners/utf8.ts';
 import type { Rejection } from '../../admission/gate.ts';
+import type { ShedReport } from '../../admission/overload/shed-report.ts';
 
 const JSON_TYPE = 'application/json';
 const PROBLEM_TYPE = 'application/problem+json';
-const REQUEST_ID = /^[\w.~-]{1,64}$/;
 const JSON_CONTENT = /^application\/(?:[\w.+-]+\+)?json\s*(?:;\s*charset="?utf-8"?\s*)?$/i;
 
-const MOVE_HEADERS = '\r\nHoldfast-Move: 1\r\nAccess-Control-Expose-Headers: Holdfast-Move';
-
-/**
- * Replaces the 503 of `overloaded` for a proxy that retries 503 at once on another process, which would forward the
- * request to the same owner. The proxy restores the status (deploy/haproxy/haproxy.cfg).
- */
-const NOT_FOR_RETRY_STATUS = 529;
+const JSON_LINE = headerLine('Content-Type', JSON_TYPE);
+const NO_STORE = headerLine('Cache-Control', 'no-store');
+const NO_CACHE = headerLine('Cache-Control', 'no-cache');
 
 const NO_ADDRESS = new Uint8Array(0);
 const NO_BODY = Buffer.alloc(0);
@@ -56,19 +63,17 @@ const EMBEDDED =
   'The header Holdfast-Storage asks for etcd, but this server has only embedded shards. Nothing was done. ' +
   "Start it with its shards file, or give your proxy this cluster's id.";
 
-export interface ExchangeContext {
-  /** undefined during startup, until the shards have been read. */
-  readonly clusterId?: string;
-  readonly storage?: () => ClusterStorage;
-  /** See `ClusterRecord.restore`. */
-  readonly restore?: () => number;
+const DROPPED =
+  'Too many request bodies are unfinished, and this one was among the largest. Nothing was changed; try again later.';
+
+export interface ExchangeContext extends ClusterHeaders {
   /** Whether the audit trail is on. It records client addresses. */
   readonly hasTrail?: boolean;
   /** undefined during startup, when the log already explains why all requests fail. */
   readonly failures?: Failures;
   /** undefined if tracing is off. */
   readonly traces?: Traces | undefined;
-  newRequestId(): string;
+  readonly shedReport: Pick<ShedReport, 'count'>;
   isDraining(): boolean;
   /** Counts a response of the API. Returns whether its client should reconnect, to even out the load. */
   endsConnection?(): boolean;
@@ -76,8 +81,7 @@ export interface ExchangeContext {
   logError?(error: unknown, requestId: string): void;
 }
 
-export class Exchange {
-  readonly requestId: string;
+export class Exchange implements BodyReader {
   /** GET for a HEAD request too: only the body of the response differs. */
   readonly method: string;
   readonly path: string;
@@ -97,6 +101,7 @@ export class Exchange {
   onOver: ((body: string | undefined) => void) | undefined;
   private readonly res: HttpResponse;
   private readonly context: ExchangeContext;
+  private readonly id: string | number;
   private readonly isHead: boolean;
   private readonly isRetriedByProxy: boolean;
   private readonly contentLength: string;
@@ -104,14 +109,13 @@ export class Exchange {
   private readonly hasBody: boolean;
   private readonly contentType: string = '';
   private readonly contentEncoding: string = '';
-  private isDone = false;
+  private state: 'open' | 'responded' | 'aborted' = 'open';
   /** undefined if the request is not traced. */
   private readonly span: Span | undefined;
   private code: ErrorCode | undefined;
   private allowedOrigin = '';
-  /** Body chunks that arrived before `readBody`. undefined unless `keepBody` was called. */
-  private early: EarlyBody | undefined;
-  private receive: ((part: ArrayBuffer | Buffer, isLast: boolean) => void) | undefined;
+  private body: RequestBody | undefined;
+  private takeBody: ((body: Buffer) => void) | undefined;
 
   constructor(context: ExchangeContext, res: HttpResponse, req: HttpRequest) {
     this.context = context;
@@ -129,18 +133,15 @@ export class Exchange {
       this.contentType = req.getHeader('content-type');
       this.contentEncoding = req.getHeader('content-encoding');
     }
-    const requestId = req.getHeader('x-request-id');
-    this.requestId = requestId !== '' && REQUEST_ID.test(requestId) ? requestId : context.newRequestId();
+    this.id = chooseRequestId(req.getHeader('x-request-id'));
     if (context.traces !== undefined && isApiCall(this.path)) {
       this.span = context.traces.begin(req.getHeader('traceparent'));
     }
-    res.onAborted(() => {
-      if (this.span !== undefined && !this.isDone) this.endSpan(0);
-      this.isDone = true;
-      this.early?.take();
-      if (this.onAbort !== undefined) this.guard(this.onAbort);
-      this.over(undefined);
-    });
+    res.onAborted(() => this.aborted());
+  }
+
+  get requestId(): string {
+    return requestIdText(this.id);
   }
 
   /** The IP address of the client, or of the proxy that it uses. */
@@ -162,7 +163,7 @@ export class Exchange {
 
   /** Whether a response can still be sent. */
   get waiting(): boolean {
-    return !this.isDone;
+    return this.state === 'open';
   }
 
   /** Lets web pages of this origin read the response. */
@@ -189,18 +190,9 @@ export class Exchange {
     this.fault('internal');
   }
 
-  /** Buffers the body for a later `readBody`, because uWS drops chunks that arrive without a listener. */
+  /** Buffers the body for a `readBody` after the request handler has returned. */
   keepBody(): void {
-    const early = new EarlyBody();
-    this.early = early;
-    let length = 0;
-    this.res.onData((part, isLast) => {
-      if (this.isDone) return;
-      if (this.receive !== undefined) return this.receive(part, isLast);
-      length += part.byteLength;
-      if (length > LIMITS.batchBytesMax) this.tooLarge(LIMITS.batchBytesMax);
-      else if (!early.add(part, isLast)) this.fault('overloaded');
-    });
+    if (this.hasBody) this.body = new RequestBody(this.res, this);
   }
 
   /** Calls `take` with the fields of the body ({} if there is no body), or responds with an error. */
@@ -211,31 +203,44 @@ export class Exchange {
     });
   }
 
-  /** Calls `take` with the body (empty if there is none), or responds with an error. */
+  /** Calls `take` with the body, which is empty if there is none and valid only during the call, or responds with an error. */
   readBytes(bytesMax: number, take: (body: Buffer) => void): void {
     if (!this.hasBody) return take(NO_BODY);
-    if (Number(this.contentLength) > LIMITS.bodyBytesSkippedMax) return this.tooLarge(bytesMax);
-    let chunks: Buffer[] | undefined;
-    let length = 0;
-    const receive = (chunk: ArrayBuffer | Buffer, isLast: boolean): void => {
-      if (this.isDone) return;
-      length += chunk.byteLength;
-      // Read the body to its end: if the connection closed while the client is still sending, the client
-      // would lose the response.
-      if (length > bytesMax) {
-        chunks = undefined;
-        if (isLast || length > LIMITS.bodyBytesSkippedMax) this.tooLarge(bytesMax);
-        return;
-      }
-      const bytes = Buffer.from(chunk as ArrayBuffer);
-      if (isLast && chunks === undefined) return this.takeJson(bytes, take);
-      chunks ??= [];
-      chunks.push(Buffer.from(bytes));
-      if (isLast) this.takeJson(Buffer.concat(chunks), take);
-    };
-    if (this.early === undefined) return void this.res.onData(receive);
-    this.receive = receive;
-    for (const [part, isLast] of this.early.take()) receive(part, isLast);
+    if (Number(this.contentLength) > LIMITS.bodyBytesSkippedMax) return this.bodyIsTooLarge(bytesMax);
+    this.takeBody = take;
+    this.body ??= new RequestBody(this.res, this);
+    this.body.read(bytesMax);
+  }
+
+  /** Passes the body on if its headers say that it is JSON. */
+  bodyArrived(body: Buffer): void {
+    const { contentType, contentEncoding } = this;
+    const hasContent = body.length > 0;
+    if (hasContent && contentType !== '' && contentType !== JSON_TYPE && !JSON_CONTENT.test(contentType)) {
+      return this.unsupported(`Send the header "Content-Type: application/json", not ${cut(contentType)}.`);
+    }
+    if (hasContent && contentEncoding !== '' && contentEncoding !== 'identity') {
+      return this.unsupported(
+        `Send the body uncompressed, not with Content-Encoding ${cut(contentEncoding)}.`,
+      );
+    }
+    try {
+      this.takeBody!(body);
+    } catch (error) {
+      this.crashed(error);
+    }
+  }
+
+  /** The rest of the body is not read, so the connection closes after the response. */
+  bodyIsTooLarge(bytesMax: number): void {
+    const detail = `the body must have at most ${bytesMax} bytes`;
+    const members = renderFault({ code: 'too_large', detail, problems: [], retryAfterMs: 0 });
+    this.send(413, PROBLEM_TYPE, renderProblem(members, 'too_large', this.requestId), NO_HEADERS, true);
+  }
+
+  bodyWasDropped(): void {
+    this.context.shedReport.count('unfinished_bodies');
+    this.fault('overloaded', DROPPED);
   }
 
   /** Parses a body. If it is not a JSON object, sends the error and returns undefined. */
@@ -262,6 +267,11 @@ export class Exchange {
     this.send(status, JSON_TYPE, body, headers);
   }
 
+  /** `body` is JSON in UTF-8, and may be reused after the call. */
+  encodedJson(status: number, body: Uint8Array): void {
+    this.send(status, JSON_TYPE, body);
+  }
+
   text(status: number, contentType: string, body: string): void {
     this.send(status, contentType, body);
   }
@@ -276,10 +286,13 @@ export class Exchange {
    */
   file(status: number, headers: Readonly<Record<string, string>>, bytes: Uint8Array | undefined): void {
     if (!this.end(status)) return;
-    const head = this.headOf(status, 'no-cache', headers);
-    if (bytes !== undefined && !this.isHead) this.write(head, bytes, false);
-    else
-      this.write(bytes === undefined ? head : `${head}\r\nContent-Length: ${bytes.length}`, undefined, false);
+    if (bytes !== undefined && !this.isHead) {
+      this.beginHead(status, NO_CACHE, headers);
+      send(this.res, bytes, false);
+    } else {
+      const length = bytes === undefined ? NO_HEADERS : { 'Content-Length': `${bytes.length}` };
+      this.sendHeadLater(() => this.beginHead(status, NO_CACHE, { ...headers, ...length }));
+    }
   }
 
   /** Responds with an error that has only a code and a detail. */
@@ -402,72 +415,80 @@ export class Exchange {
     this.span?.end(`${method} ${route}`, { status, attributes });
   }
 
-  /** Passes the body on if its headers say that it is JSON. */
-  private takeJson(body: Buffer, take: (body: Buffer) => void): void {
-    const { contentType, contentEncoding } = this;
-    const hasContent = body.length > 0;
-    if (hasContent && contentType !== '' && contentType !== JSON_TYPE && !JSON_CONTENT.test(contentType)) {
-      return this.unsupported(`Send the header "Content-Type: application/json", not ${cut(contentType)}.`);
-    }
-    if (hasContent && contentEncoding !== '' && contentEncoding !== 'identity') {
-      return this.unsupported(
-        `Send the body uncompressed, not with Content-Encoding ${cut(contentEncoding)}.`,
-      );
-    }
-    try {
-      take(body);
-    } catch (error) {
-      this.crashed(error);
-    }
-  }
-
   private unsupported(detail: string): void {
     this.fault('unsupported_media_type', detail, { Accept: JSON_TYPE, 'Accept-Encoding': 'identity' });
-  }
-
-  /** The rest of the body is not read, so the connection closes after the response. */
-  private tooLarge(bytesMax: number): void {
-    this.send(
-      413,
-      PROBLEM_TYPE,
-      renderProblem(
-        renderFault({
-          code: 'too_large',
-          detail: `the body must have at most ${bytesMax} bytes`,
-          problems: [],
-          retryAfterMs: 0,
-        }),
-        'too_large',
-        this.requestId,
-      ),
-      {},
-      true,
-    );
   }
 
   private send(
     status: number,
     contentType: string,
-    body: string,
+    body: string | Uint8Array,
     headers: Readonly<Record<string, string>> = NO_HEADERS,
-    last = this.context.isDraining(),
+    isLast = this.context.isDraining(),
   ): void {
     if (!this.end(status)) return;
+    if (this.isHead || (this.method === 'OPTIONS' && contentType === '')) {
+      const length = Buffer.byteLength(body);
+      this.sendHeadLater(() => {
+        const closes = this.beginApiHead(status, contentType, headers) || isLast;
+        if (contentType !== '') addHeader('Content-Length', `${length}`);
+        if (closes) addHeader('Connection', 'close');
+      });
+    } else {
+      const closes = this.beginApiHead(status, contentType, headers) || isLast;
+      if (contentType !== '') send(this.res, typeof body === 'string' ? utf8(body) : body, closes);
+      else {
+        if (closes) addHeader('Connection', 'close');
+        sendWithoutBody(this.res);
+      }
+    }
+    this.over(status === 200 && contentType === JSON_TYPE && typeof body === 'string' ? body : undefined);
+  }
+
+  /** Returns whether the client is asked to move, in which case the connection ends. */
+  private beginApiHead(
+    status: number,
+    contentType: string,
+    headers: Readonly<Record<string, string>>,
+  ): boolean {
+    const isApi = isApiCall(this.path);
     // A handshake is rejected only for this process's own limit, so another process may accept it.
-    const avoidsRetry = this.code === 'overloaded' && this.isRetriedByProxy && isApiCall(this.path);
-    let head = this.headOf(avoidsRetry ? NOT_FOR_RETRY_STATUS : status, 'no-store', headers);
-    if (isApiCall(this.path) && this.context.endsConnection?.()) {
-      head += MOVE_HEADERS;
-      last = true;
+    const avoidsRetry = this.code === 'overloaded' && this.isRetriedByProxy && isApi;
+    this.beginHead(avoidsRetry ? NOT_FOR_RETRY_STATUS : status, NO_STORE, headers);
+    const moves = isApi && this.context.endsConnection?.() === true;
+    if (moves) {
+      addHeader('Holdfast-Move', '1');
+      addHeader('Access-Control-Expose-Headers', 'Holdfast-Move');
     }
-    if (contentType !== '') head += `\r\nContent-Type: ${contentType}`;
-    if (contentType !== '' && !this.isHead) this.write(head, utf8(body), last);
-    else {
-      // If endWithoutBody got the length, uWS would still wait for the body.
-      if (contentType !== '') head += `\r\nContent-Length: ${Buffer.byteLength(body)}`;
-      this.write(last ? `${head}\r\nConnection: close` : head, undefined, false);
-    }
-    this.over(status === 200 && contentType === JSON_TYPE ? body : undefined);
+    if (contentType === JSON_TYPE) addLine(JSON_LINE);
+    else if (contentType !== '') addHeader('Content-Type', contentType);
+    return moves;
+  }
+
+  private beginHead(status: number, caching: Phrase, headers: Readonly<Record<string, string>>): void {
+    beginHead(status, this.id, caching, this.context, this.allowedOrigin);
+    if (headers !== NO_HEADERS) for (const name in headers) addHeader(name, headers[name]);
+  }
+
+  /**
+   * For a response without a body that needs no worker. uWS doesn't report whether the client reads those, so they
+   * could pile up. While this one is open, a request that was pipelined behind it closes the connection.
+   */
+  private sendHeadLater(writeHead: () => void): void {
+    atEndOfTurn(() => {
+      if (this.state === 'aborted') return;
+      writeHead();
+      sendWithoutBody(this.res);
+    });
+  }
+
+  /** The connection can also close while a response is still being sent. */
+  private aborted(): void {
+    const wasOpen = this.end(0);
+    this.state = 'aborted';
+    if (!wasOpen) return;
+    if (this.onAbort !== undefined) this.guard(this.onAbort);
+    this.over(undefined);
   }
 
   private over(body: string | undefined): void {
@@ -478,59 +499,12 @@ export class Exchange {
 
   /** Marks the exchange as done. Returns false if it was already done. */
   private end(status: number): boolean {
-    if (this.isDone) return false;
-    this.isDone = true;
+    if (this.state !== 'open') return false;
+    this.state = 'responded';
     if (this.span !== undefined) this.endSpan(status);
-    this.early?.take();
+    this.body?.discard();
     return true;
   }
-
-  /** Renders the status line and the headers. */
-  private headOf(status: number, caching: string, headers: Readonly<Record<string, string>>): string {
-    let head = `${STATUS_LINES[status]}\r\nX-Request-Id: ${this.requestId}\r\nCache-Control: ${caching}`;
-    if (this.context.clusterId !== undefined) head += `\r\nHoldfast-Cluster: ${this.context.clusterId}`;
-    if (this.context.storage !== undefined) head += `\r\nHoldfast-Storage: ${this.context.storage()}`;
-    if (this.context.restore !== undefined)
-      head += `\r\nHoldfast-Restore: ${this.context.restore()}\r\nHoldfast-Protocol: ${NEWEST_VERSION}`;
-    if (this.allowedOrigin !== '') {
-      head += `\r\nAccess-Control-Allow-Origin: ${this.allowedOrigin}`;
-      head +=
-        '\r\nAccess-Control-Expose-Headers: X-Request-Id, Retry-After, Holdfast-Cluster, Holdfast-Protocol, Holdfast-Restore, Holdfast-Storage\r\nVary: Origin';
-    }
-    if (headers !== NO_HEADERS) for (const name in headers) head += `\r\n${name}: ${headers[name]}`;
-    return head;
-  }
-
-  /** @param body if undefined, uWS writes neither a body nor a length */
-  private write(head: string, body: Uint8Array | undefined, last: boolean): void {
-    writing.response = this.res;
-    // uWS reads headers as Latin-1, so the origin is written back the same way.
-    writing.head = this.allowedOrigin === '' ? head : Buffer.from(head, 'latin1');
-    writing.body = body;
-    writing.last = last;
-    this.res.cork(writeResponse);
-  }
-}
-
-/**
- * The arguments of `writeResponse`. It is called synchronously, so sharing them saves a closure per response.
- */
-const writing: {
-  response: HttpResponse | undefined;
-  head: string | Uint8Array;
-  body: Uint8Array | undefined;
-  last: boolean;
-} = { response: undefined, head: '', body: undefined, last: false };
-
-/**
- * A call into uWS costs more than the bytes that it writes, so the headers are written along with the status.
- */
-function writeResponse(): void {
-  const { head, body, last } = writing;
-  const response = writing.response!;
-  response.writeStatus(head);
-  if (body === undefined) response.endWithoutBody();
-  else response.end(body, last);
 }
 
 /** Health checks and WebSocket handshakes are neither traced nor counted as load. */
@@ -542,6 +516,3 @@ function isApiCall(path: string): boolean {
 function cut(header: string): string {
   return redact(header).slice(0, 64);
 }
-
-const STATUS_LINES: Record<number, string> = { [NOT_FOR_RETRY_STATUS]: `${NOT_FOR_RETRY_STATUS} Overloaded` };
-for (const [status, text] of Object.entries(STATUS_CODES)) STATUS_LINES[Number(status)] = `${status} ${text}`;

@@ -3,14 +3,14 @@
  * the process is alive, `/readyz` reports why it is not ready, and every other request is rejected without
  * effect.
  */
-import { randomUUID } from 'node:crypto';
 import { Exchange } from './exchange.ts';
 import type { RequestHandler } from '../listeners/listener.ts';
 import type { HostCheck } from './host-check.ts';
 import type { Outages } from '../../../cluster/routing/outages.ts';
 import { readinessBody, startingDetail } from '../../health/readiness.ts';
 
-const CONTEXT = { newRequestId: randomUUID, isDraining: () => false };
+/** No body is read, so none is shed. */
+const CONTEXT = { isDraining: () => false, shedReport: { count: (): void => {} } };
 
 export const ALIVE = '{"alive":true}';
 

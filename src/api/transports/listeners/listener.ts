@@ -26,17 +26,25 @@ export interface HttpResponse {
   /** `aborted` is called if the connection closes before the response has ended. */
   onAborted(aborted: () => void): void;
   /** Must be called before the request handler returns. A chunk is valid only during the call. */
-  onData(receive: (chunk: ArrayBuffer, isLast: boolean) => void): void;
+  onData(receive: (chunk: ArrayBuffer | Buffer<ArrayBuffer>, isLast: boolean) => void): void;
   /** The client's IP address in 4 or 16 bytes, valid until the next call. */
   getRemoteAddress(): ArrayBuffer;
   getRemoteAddressAsText(): ArrayBuffer;
   getRemotePort(): number;
   /** Calls `write` at once, and sends what it writes in one piece. */
   cork(write: () => void): void;
-  /** `head`: the status, such as `200 OK`, and the header lines, separated by CRLF. Bytes are Latin-1. */
-  writeStatus(head: string | Uint8Array): void;
+  /** `head`: the status, such as `200 OK`, and the header lines, separated by CRLF, in Latin-1. */
+  writeStatus(head: Uint8Array): void;
   /** Adds `Content-Length`. The caller may reuse `body` afterwards. */
   end(body: Uint8Array, closeConnection: boolean): void;
+  /**
+   * Like `end`, but may take only a part of `body`. Then the response has not ended, and the caller continues in
+   * `onWritable`, from `getWriteOffset`.
+   */
+  tryEnd(body: Uint8Array, totalBytes: number): readonly [isTaken: boolean, hasEnded: boolean];
+  getWriteOffset(): number;
+  /** `write` returns whether all that it wrote was taken. */
+  onWritable(write: (offset: number) => boolean): void;
   endWithoutBody(): void;
   /** Closes the connection without a response. */
   close(): void;

@@ -3,7 +3,8 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { isIPv4 } from 'node:net';
 import type { HttpRequest, HttpResponse } from './listener.ts';
 
-const NO_BYTES = new ArrayBuffer(0);
+const NO_BYTES = Buffer.alloc(0);
+const ENDED = [true, true] as const;
 const IPV6_GROUPS = 8;
 
 export class NodeRequest implements HttpRequest {
@@ -37,14 +38,27 @@ export class NodeRequest implements HttpRequest {
 export class NodeResponse implements HttpResponse {
   /** False once it has ended, was aborted, or has become a WebSocket. */
   isOpen = true;
+  /** How many responses in a row were queued when its request arrived. */
+  readonly queuedBefore: number;
   private readonly response: ServerResponse;
   private readonly remoteAddress: string;
   private aborted: (() => void) | undefined;
   private head = '200 OK';
 
-  constructor(response: ServerResponse, remoteAddress: string) {
+  constructor(response: ServerResponse, remoteAddress: string, queuedBefore: number) {
     this.response = response;
     this.remoteAddress = remoteAddress;
+    this.queuedBefore = queuedBefore;
+  }
+
+  /** Whether it waits for an earlier response of its connection to be sent. */
+  get isQueued(): boolean {
+    return this.response.socket === null && !this.response.writableFinished;
+  }
+
+  /** Whether the client has sent its whole request, and waits for the response. */
+  get isAwaited(): boolean {
+    return this.isOpen && this.response.req.complete;
   }
 
   /** Must be called when the connection has closed. */
@@ -58,10 +72,12 @@ export class NodeResponse implements HttpResponse {
     this.aborted = aborted;
   }
 
-  onData(receive: (chunk: ArrayBuffer, isLast: boolean) => void): void {
+  onData(receive: (chunk: Buffer<ArrayBuffer>, isLast: boolean) => void): void {
     const { req } = this.response;
-    req.on('data', (chunk: Buffer) => receive(arrayBufferOf(chunk), false));
-    req.on('end', () => receive(NO_BYTES, true));
+    // With a known length, the last chunk is marked as such, and a body of one chunk needs no copy.
+    let missing = Number(req.headers['content-length'] ?? 0) || Infinity;
+    req.on('data', (chunk: Buffer<ArrayBuffer>) => receive(chunk, (missing -= chunk.length) === 0));
+    if (missing === Infinity) req.on('end', () => receive(NO_BYTES, true));
   }
 
   getRemoteAddress(): ArrayBuffer {
@@ -80,14 +96,26 @@ export class NodeResponse implements HttpResponse {
     write();
   }
 
-  writeStatus(head: string | Uint8Array): void {
-    this.head = typeof head === 'string' ? head : Buffer.from(head).toString('latin1');
+  writeStatus(head: Uint8Array): void {
+    this.head = Buffer.from(head.buffer, head.byteOffset, head.length).toString('latin1');
   }
 
   end(body: Uint8Array, closeConnection: boolean): void {
     this.head += `\r\nContent-Length: ${body.length}${closeConnection ? '\r\nConnection: close' : ''}`;
     this.send(Buffer.from(body));
   }
+
+  /** Node takes the whole body. Its listener closes a connection on which responses pile up. */
+  tryEnd(body: Uint8Array): typeof ENDED {
+    this.end(body, false);
+    return ENDED;
+  }
+
+  getWriteOffset(): number {
+    return 0;
+  }
+
+  onWritable(): void {}
 
   endWithoutBody(): void {
     this.send(undefined);

@@ -1,9 +1,8 @@
 /** The listener on `node:http` and `ws`, for systems where uWebSockets.js does not load. */
 import { createHash } from 'node:crypto';
-import { once } from 'node:events';
 import http, { IncomingMessage, ServerResponse } from 'node:http';
 import https from 'node:https';
-import { type AddressInfo, Server as NetServer, type Socket } from 'node:net';
+import type { Socket } from 'node:net';
 import { type SecureContextOptions, TLSSocket } from 'node:tls';
 import type { Certificate } from '../../../platform/config/certificate.ts';
 import { LIMITS } from '../../../platform/limits.ts';
@@ -14,6 +13,7 @@ import {
   type SocketRoute,
   TLS_CIPHERS,
 } from './listener.ts';
+import { Acceptors } from './node-acceptors.ts';
 import { NodeRequest, NodeResponse, pathOf } from './node-http.ts';
 import { rejectUnparsed } from './node-parse-errors.ts';
 import { NodeSockets } from './node-sockets.ts';
@@ -23,10 +23,13 @@ type Routes = Map<string, NodeSockets<unknown>>;
 
 /** How often Node looks for requests that arrive too slowly. */
 const TIMEOUT_CHECK_MS = 2_000;
+/** Node would keep any number of responses for a client that pipelines requests and reads nothing. */
+const QUEUED_RESPONSES_MAX = 8;
 
 export class NodeListener implements Listener {
   admitsConnection: () => boolean = () => true;
   private readonly server: http.Server | https.Server;
+  private readonly acceptors: Acceptors;
   private readonly routes: Routes = new Map();
   /** All TCP connections, including those that are still in their TLS handshake. */
   private readonly connections = new Set<Socket>();
@@ -54,7 +57,11 @@ export class NodeListener implements Listener {
             ...tlsOptions(certificate),
             handshakeTimeout: LIMITS.httpIdleMsMax,
           });
+    this.acceptors = new Acceptors(this.server);
     this.server.on('connection', (socket: Socket) => this.connected(socket));
+    this.server.setTimeout(LIMITS.httpIdleMsMax, (socket: Socket) => {
+      if (!this.responses.get(socket)?.isAwaited) socket.destroy();
+    });
     this.server.on('clientError', rejectUnparsed);
     this.server.on('request', (request: IncomingMessage, response: ServerResponse) => {
       const opened = this.openResponse(request.socket, response);
@@ -79,12 +86,10 @@ export class NodeListener implements Listener {
 
   async listen(host: string, port: number): Promise<number> {
     try {
-      this.server.listen({ host, port, exclusive: true, backlog: LIMITS.socketsMax });
-      await once(this.server, 'listening');
+      return await this.acceptors.listen(host, port);
     } catch (error) {
       throw listenError(host, port, error as NodeJS.ErrnoException);
     }
-    return (this.server.address() as AddressInfo).port;
   }
 
   async replaceCertificate(certificate: Certificate): Promise<void> {
@@ -92,8 +97,7 @@ export class NodeListener implements Listener {
   }
 
   rejectConnections(): void {
-    // The HTTP server's own `close` also closes idle connections, on which a request may be under way.
-    if (this.server.listening) NetServer.prototype.close.call(this.server);
+    this.acceptors.close();
   }
 
   async close(): Promise<void> {
@@ -120,7 +124,9 @@ export class NodeListener implements Listener {
    */
   private openResponse(socket: Socket, response: ServerResponse): NodeResponse | undefined {
     const previous = this.responses.get(socket);
-    if (socket.destroyed || socket.remoteAddress === undefined || previous?.isOpen) {
+    const queued = previous?.isQueued ? previous.queuedBefore + 1 : 0;
+    const isPipelined = previous?.isOpen || queued > QUEUED_RESPONSES_MAX;
+    if (socket.destroyed || socket.remoteAddress === undefined || isPipelined) {
       socket.destroy();
       return undefined;
     }
@@ -130,7 +136,7 @@ export class NodeListener implements Listener {
         this.responses.delete(socket);
       });
     }
-    const opened = new NodeResponse(response, socket.remoteAddress);
+    const opened = new NodeResponse(response, socket.remoteAddress, queued);
     this.responses.set(socket, opened);
     return opened;
   }

@@ -10,6 +10,8 @@ const CLOSE_REASON_BYTES_MAX = 123;
 /** Idle sockets are found by counting checks, not time, so a pause of this process disconnects nobody. */
 const CHECKS_PER_IDLE_LIMIT = 4;
 const CHECKS_BEFORE_PING = 2;
+/** What a message that waits for the kernel keeps on the heap, which is far more than a pong's two bytes. */
+const QUEUED_WRITE_BYTES = 256;
 const BINARY = { binary: true } as const;
 const TEXT = { binary: false } as const;
 
@@ -62,6 +64,7 @@ class NodeSocket<Data> implements WebSocket<Data> {
    */
   private readonly open: Set<NodeSocket<Data>>;
   private idleChecks = 0;
+  private queuedWrites = 0;
   /** A `send` has reported buffered bytes, so the route waits for `drain`. */
   private isBuffering = false;
 
@@ -84,10 +87,7 @@ class NodeSocket<Data> implements WebSocket<Data> {
     ws.on('pong', (payload) => {
       if (this.heard()) route.pong(this, arrayBufferOf(payload));
     });
-    // The responses to pings must not pile up either.
-    ws.on('ping', () => {
-      if (this.heard() && this.isFull()) this.close();
-    });
+    ws.on('ping', (payload) => this.pong(payload));
     // The client broke the protocol or a limit, and ws has sent it a close frame with the code.
     ws.on('error', () => this.closed());
     ws.on('close', () => this.closed());
@@ -99,6 +99,7 @@ class NodeSocket<Data> implements WebSocket<Data> {
 
   send(message: Uint8Array, isBinary: boolean): number {
     if (this.isFull()) return SendResult.dropped;
+    this.queuedWrites++;
     const options = isBinary ? BINARY : TEXT;
     if (message.length < FREED_BYTES_MIN) this.ws.send(Buffer.from(message), options, this.written);
     else {
@@ -149,14 +150,25 @@ class NodeSocket<Data> implements WebSocket<Data> {
     else if (this.idleChecks === CHECKS_BEFORE_PING) this.ping('');
   }
 
+  /** The responses to pings must not pile up either. */
+  private pong(payload: Buffer): void {
+    if (!this.heard()) return;
+    if (this.isFull()) return this.close();
+    this.queuedWrites++;
+    this.ws.pong(Buffer.from(payload), false, this.written);
+  }
+
   private readonly written = (): void => {
+    this.queuedWrites--;
     if (!this.isBuffering || !this.open.has(this)) return;
     this.isBuffering = this.getBufferedAmount() > 0;
     this.route.drain(this);
   };
 
   private isFull(): boolean {
-    return this.getBufferedAmount() > this.route.unsentBytesMax;
+    const bytes = this.getBufferedAmount();
+    // Writes that the kernel has taken at once are still counted until the current callback has returned.
+    return bytes > 0 && bytes + this.queuedWrites * QUEUED_WRITE_BYTES > this.route.unsentBytesMax;
   }
 
   /**

@@ -1,9 +1,10 @@
 /** The contract of `Listener`. CI runs it with both implementations. */
 import { once } from 'node:events';
-import { connect } from 'node:net';
+import { connect, type Socket } from 'node:net';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { WebSocket as Client } from 'ws';
 import {
+  bytesOf,
   type Listener,
   SendResult,
   type SocketRoute,
@@ -11,6 +12,7 @@ import {
 } from '../../../../src/api/transports/listeners/listener.ts';
 import { addressBytes } from '../../../../src/api/transports/listeners/node-http.ts';
 import { NodeListener } from '../../../../src/api/transports/listeners/node-listener.ts';
+import { LIMITS } from '../../../../src/platform/limits.ts';
 import { newListener } from '../../rig/listener.ts';
 import { raw } from '../../rig/rig.ts';
 import { until } from '../../../../harness/patience.ts';
@@ -33,7 +35,7 @@ async function start(chosen: Listener, route: Partial<SocketRoute<object>> = {})
     let body = '';
     response.onAborted(() => own.push('aborted'));
     response.onData((chunk, isLast) => {
-      body += Buffer.from(chunk).toString();
+      body += Buffer.from(bytesOf(chunk)).toString();
       if (isLast && body !== 'wait') response.cork(() => response.end(Buffer.from(`got ${body}`), false));
     });
   });
@@ -189,6 +191,55 @@ describe("Node's listener", () => {
     await start(node());
     expect(await raw(port, post('wait') + post('next'))).toEqual({ text: '', closed: true });
     await until(() => expect(events).toEqual(['aborted']));
+  });
+
+  test('closes a socket whose unread pongs have few bytes, but are many', async () => {
+    await start(node());
+    const { client, socket } = await open();
+    client.pause();
+    // Corked, the socket gives nothing to the kernel, whose buffers would take a million pongs.
+    (socket as unknown as { connection: Socket }).connection.cork();
+    for (let i = 0; i < 5_000; i++) client.ping();
+    client.send('after the pings');
+    await until(() => events.length > 0);
+    expect(events).toEqual(['close']);
+  });
+
+  test.runIf(process.platform === 'linux')('accepts many waiting connections in one turn', async () => {
+    await start(node());
+    const waiting = Array.from({ length: 200 }, () => connect(port, '127.0.0.1').on('error', () => {}));
+    let busyTurns = 0;
+    for (let accepted = 0; accepted < waiting.length; accepted = listener.httpSockets) {
+      await new Promise(setImmediate);
+      if (listener.httpSockets > accepted) busyTurns++;
+    }
+    expect(busyTurns).toBeLessThan(50);
+    for (const socket of waiting) socket.destroy();
+  });
+
+  test('does not share its port with another listener', async () => {
+    await start(node());
+    await expect(node().listen('127.0.0.1', port)).rejects.toThrow('the port is in use');
+  });
+
+  test('closes a connection whose upload stalls, but not one that waits for its response', async () => {
+    const { httpIdleMsMax } = LIMITS;
+    Object.assign(LIMITS, { httpIdleMsMax: 1_500 });
+    const impatient = node();
+    Object.assign(LIMITS, { httpIdleMsMax });
+    await start(impatient);
+    const [waits, stalls] = [connect(port, '127.0.0.1'), connect(port, '127.0.0.1')];
+    waits.write(post('wait'));
+    stalls.write(post('cut off').slice(0, -1));
+    let response = '';
+    await once(
+      stalls.on('data', (data) => (response += data)),
+      'close',
+    );
+    await until(() => events.length > 0);
+    // The limit for a whole request is much longer, and responds with 408.
+    expect([response, events, listener.httpSockets]).toEqual(['', ['aborted'], 1]);
+    waits.destroy();
   });
 
   test('does not cut a character of a close reason in two', async () => {
