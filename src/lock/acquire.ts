@@ -161,7 +161,7 @@ function reattach(decision: Decision, row: number, op: Op, out: Outcome): void {
   const contendedLock = slot.extras.contendedLocks.get(row)!;
   grantWaiting(decision, contendedLock, 0);
   if (claims.kind(row) === RowKind.waiter) {
-    out.queued = positionOf(contendedLock, row);
+    out.queued = positionOf(slot, contendedLock, row);
     return;
   }
   out.status = 201;

@@ -22,6 +22,8 @@ export class Decision {
    * grant, so the observer is not called for it.
    */
   ownWaiter = 0;
+  /** The key of the firing whose success this decision has recorded. */
+  succeededFiring: string | undefined = undefined;
 
   begin(slot: Slot, now: number, effects: EffectWriter, observer: MachineObserver): void {
     this.slot = slot;
@@ -29,6 +31,7 @@ export class Decision {
     this.effects = effects;
     this.observer = observer;
     this.ownWaiter = 0;
+    this.succeededFiring = undefined;
   }
 
   /** Returns the number of the next effect. */
@@ -51,6 +54,7 @@ export class Decision {
     extras.attached.set(row, waiter);
     extras.silent.delete(row);
     claims.setFlags(row, claims.flags(row) | RowFlag.extras);
+    this.slot.contendedLockOf(row)?.queueIndex?.update(row);
   }
 }
 

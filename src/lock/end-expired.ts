@@ -42,7 +42,7 @@ function endExpiredHolders(decision: Decision, contendedLock: ContendedLock): vo
   const { claims } = slot;
   const before = slot.counter;
   let checked = 0;
-  for (const holder of contendedLock.holders) {
+  for (const holder of contendedLock.holders.values()) {
     if (++checked > HOLDERS_CHECKED_MAX) break;
     // A stub that ends also ends its other claims, so this holder may be gone already.
     if (!claims.exists(holder) || claims.freeAt(holder) > now) continue;

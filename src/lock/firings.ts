@@ -175,6 +175,7 @@ export function record(
   else if (event?.why === TrailWhy.failed || event?.why === TrailWhy.firingLost) failures++;
   else if (event?.why === TrailWhy.skipped && (!job?.isFailing || job.latestAttempt?.key === firing.key))
     lastSuccessAt = wallMsOf(decision);
+  if (event !== undefined && firing.outcome === 'succeeded') decision.succeededFiring = firing.key;
   const { memoryBytes, storedBytes } = table;
   changeJobs(decision, { kind: 'recorded', job: { key, lastSuccessAt, failures }, firing }, event);
   observer.jobRoom.changed(table.memoryBytes - memoryBytes, table.storedBytes - storedBytes);

@@ -23,7 +23,7 @@ export function* holdersOf(slot: Slot, row: number): IterableIterator<number> {
     if (row !== 0 && isVisible(slot, row)) yield row;
     return;
   }
-  for (const holder of contendedLock.holders) if (isVisible(slot, holder)) yield holder;
+  for (const holder of contendedLock.holders.values()) if (isVisible(slot, holder)) yield holder;
 }
 
 /** The oldest visible holder of the lock of `row`, 0 = none. */

@@ -23,6 +23,7 @@ import { LIMITS } from '../platform/limits.ts';
 import { Kind, type Op } from '../platform/op.ts';
 import { acquire } from './acquire.ts';
 import { EFFECT_BYTES_MAX, type EffectWriter } from './journal/effects.ts';
+import { endExpired } from './end-expired.ts';
 import { closeWithClaims, endOneClaim } from './endings.ts';
 import { adopt, cancel, downgrade, force, get, heldFor, release, renew, verify } from './claim-ops.ts';
 import { resetFiring, skipFiring } from './job-ops.ts';
@@ -74,8 +75,12 @@ export function apply(
       adopt(decision, row, op, out);
       break;
     case Kind.get:
-    case Kind.jobGet:
       get(decision, row, op, out);
+      break;
+    case Kind.jobGet:
+      // The page of firings shows an expired attempt as lost.
+      endExpired(decision, row, op);
+      out.status = 200;
       break;
     case Kind.verify:
       verify(decision, row, op, out);

@@ -19,6 +19,7 @@ import type { ErrorCode } from '../platform/errors.ts';
 import { LIMITS } from '../platform/limits.ts';
 import { Mode, type Op } from '../platform/op.ts';
 import type { ContendedLock } from './table/contended-lock.ts';
+import { QueueIndex, type Standing } from './table/long-queue/queue-index.ts';
 import { HolderNotices } from './table/many-holders/holder-notices.ts';
 import { JOB_EFFECT_BYTES_MAX, SHORT_EFFECT_BYTES_MAX } from './journal/effects.ts';
 import { closeWithClaims } from './endings.ts';
@@ -29,17 +30,53 @@ import type { Slot } from './slot.ts';
 import { endDelay, permitsOf, promote, withdraw } from './transitions.ts';
 import { type Decision, listen } from './decision.ts';
 
+/** A longer queue is searched with an index. */
+export const WALKED_WAITERS_MAX = 32;
+
+function standingOf({ claims, extras }: Slot, row: number): Standing {
+  const client = extras.attached.get(row);
+  const isSilent = extras.silent.has(row);
+  const isBlocking = !isSilent && (client !== undefined || claims.mode(row) === Mode.exclusive);
+  return {
+    isBlocking,
+    reserved: isSilent || isBlocking ? 0 : claims.permits(row),
+    firing: client?.firing?.key,
+  };
+}
+
+/** undefined if the queue is short. */
+function indexOf(slot: Slot, contendedLock: ContendedLock): QueueIndex | undefined {
+  if (contendedLock.queueIndex === undefined && contendedLock.waiters.size > WALKED_WAITERS_MAX)
+    buildIndex(slot, contendedLock);
+  return contendedLock.queueIndex;
+}
+
+function buildIndex(slot: Slot, contendedLock: ContendedLock): void {
+  contendedLock.queueIndex = new QueueIndex(contendedLock.waiters, (row) => standingOf(slot, row));
+}
+
+/** Nearly every queue begins with a waiter that nobody passes. It then needs no index, however long it is. */
+function indexForPassing(slot: Slot, contendedLock: ContendedLock): QueueIndex | undefined {
+  const { waiters, queueIndex } = contendedLock;
+  if (queueIndex !== undefined || waiters.size <= WALKED_WAITERS_MAX) return queueIndex;
+  const [first] = waiters;
+  return standingOf(slot, first).isBlocking ? undefined : indexOf(slot, contendedLock);
+}
+
 /**
  * Whether `op` can be granted now, after all holders and waiters. `row` is any row
  * of the lock, 0 = it has none.
  */
-export function isGrantable({ claims, extras }: Slot, row: number, op: Op): boolean {
+export function isGrantable(slot: Slot, row: number, op: Op): boolean {
+  const { claims, extras } = slot;
   if (row === 0) return true;
   const contendedLock = claims.isContended(row) ? extras.contendedLocks.get(row)! : undefined;
   if (contendedLock === undefined) return canShare(claims.mode(row), claims.permits(row), op);
   if (contendedLock.delay !== 0) return false;
-  let reserved = 0;
-  for (const waiter of contendedLock.waiters) {
+  const index = indexForPassing(slot, contendedLock);
+  let reserved = index?.allReserved ?? 0;
+  if (reserved > 0 && op.mode === Mode.exclusive) return false;
+  for (const waiter of index?.blockingWaiters() ?? contendedLock.waiters) {
     if (extras.silent.has(waiter)) continue;
     if (op.mode === Mode.exclusive || extras.attached.has(waiter) || claims.mode(waiter) === Mode.exclusive)
       return false;
@@ -59,7 +96,9 @@ function canShare(mode: number, held: number, op: Op): boolean {
 }
 
 /** The waiter's position in the queue, 1 = next. */
-export function positionOf(contendedLock: ContendedLock, row: number): number {
+export function positionOf(slot: Slot, contendedLock: ContendedLock, row: number): number {
+  const index = indexOf(slot, contendedLock);
+  if (index !== undefined) return index.positionOf(row);
   let position = 1;
   for (const waiter of contendedLock.waiters) {
     if (waiter === row) break;
@@ -87,8 +126,10 @@ export function grantWaiting(decision: Decision, contendedLock: ContendedLock, r
     if (effects.bytesLeft() < reserve + SHORT_EFFECT_BYTES_MAX) backlog.add(contendedLock);
     else finishDelay(decision, contendedLock.delay);
   }
+  // The index skips the waiters that may be passed. If one of them has expired, its timer removes it.
+  const index = indexForPassing(slot, contendedLock);
   let reserved = 0;
-  for (const row of contendedLock.waiters) {
+  for (const row of index?.blockingWaiters() ?? contendedLock.waiters) {
     if (effects.bytesLeft() < reserve + SHORT_EFFECT_BYTES_MAX + JOB_EFFECT_BYTES_MAX) {
       backlog.add(contendedLock);
       return;
@@ -103,7 +144,7 @@ export function grantWaiting(decision: Decision, contendedLock: ContendedLock, r
       continue;
     }
     if (silent.has(row)) continue;
-    const verdict = checkWaiter(slot, contendedLock, row, reserved);
+    const verdict = checkWaiter(slot, contendedLock, row, index?.reservedBefore(row) ?? reserved);
     if (verdict === BLOCKED) return;
     if (verdict === GRANTED) grant(decision, row);
     else reserved += claims.permits(row);
@@ -113,16 +154,19 @@ export function grantWaiting(decision: Decision, contendedLock: ContendedLock, r
 /** A firing of this lock has succeeded: ends the waits for it, and then grants the lock if it is free. */
 export function tellOfSuccess(decision: Decision, contendedLock: ContendedLock | undefined): void {
   if (contendedLock === undefined) return;
+  const { succeededFiring } = decision;
+  if (succeededFiring !== undefined) contendedLock.queueIndex?.succeeded(succeededFiring);
   decision.slot.jobTable().untold.add(contendedLock);
   grantWaiting(decision, contendedLock, 0);
 }
 
 /** Returns false if the entry is full before all waiters for firings that have succeeded were told. */
 function dismissWaiters(decision: Decision, contendedLock: ContendedLock, reserve: number): boolean {
-  for (const row of contendedLock.waiters) {
-    if (!waitsForSuccess(decision, row)) continue;
-    if (decision.effects.bytesLeft() < reserve + SHORT_EFFECT_BYTES_MAX) return false;
-    leaveQueue(decision, row, WithdrawReason.cancelled, 'already_succeeded');
+  const unchecked = indexOf(decision.slot, contendedLock)?.unchecked;
+  for (const row of unchecked ?? contendedLock.waiters) {
+    if (!waitsForSuccess(decision, row)) unchecked?.delete(row);
+    else if (decision.effects.bytesLeft() < reserve + SHORT_EFFECT_BYTES_MAX) return false;
+    else leaveQueue(decision, row, WithdrawReason.cancelled, 'already_succeeded');
   }
   decision.slot.jobTable().untold.delete(contendedLock);
   return true;
@@ -172,14 +216,22 @@ function grant(decision: Decision, row: number): void {
 /** Starts the grace period in which the waiter keeps its position without a client. */
 export function detachWaiter(slot: Slot, row: number, graceUntil: number, observer: MachineObserver): void {
   slot.extras.attached.delete(row);
+  slot.contendedLockOf(row)?.queueIndex?.update(row);
   const until = Math.min(graceUntil, slot.claims.freeAt(row));
   slot.claims.setFreeAt(row, until);
   observer.scheduleExpiry(slot, row, until);
 }
 
+/** Detaches all waiters of a slot that this worker stops serving. Their times don't change. */
+export function detachAll({ extras }: Slot): void {
+  for (const row of extras.attached.keys()) extras.contendedLocks.get(row)!.queueIndex = undefined;
+  extras.attached.clear();
+}
+
 /** Lets later waiters pass this one. If it is detached, its grace period starts again. */
 export function markSilent({ claims, extras }: Slot, row: number, now: number): void {
   extras.silent.add(row);
+  extras.contendedLocks.get(row)!.queueIndex?.update(row);
   claims.setFlags(row, claims.flags(row) | RowFlag.extras);
   if (!extras.attached.has(row)) claims.setFreeAt(row, now + LIMITS.reattachMs);
 }
@@ -219,7 +271,7 @@ export function announceWaiter(decision: Decision, contendedLock: ContendedLock)
     return tellSockets(decision, contendedLock.notices.takeDue(now));
   }
   contendedLock.notices = undefined;
-  for (const holder of holders) {
+  for (const holder of holders.values()) {
     const listener = slot.claims.listener(holder);
     if (listener !== undefined) observer.contended(slot, holder, listener);
   }

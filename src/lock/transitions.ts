@@ -69,8 +69,8 @@ export function findToken(slot: Slot, row: number, bytes: Uint8Array, at: number
 export function promote(slot: Slot, row: number, fencingToken: number): void {
   const { claims } = slot;
   const contendedLock = slot.extras.contendedLocks.get(row)!;
-  contendedLock.promote(claims, row);
   claims.becomeHolder(row, fencingToken);
+  contendedLock.promote(claims, row);
   claims.waiting--;
   claims.held++;
   dropIfUncontended(slot, contendedLock);
@@ -97,19 +97,33 @@ export function replaceToken(
 ): number {
   const { claims, arena } = slot;
   const source = copyWithToken(slot, row, token, adopter);
-  const claim = { kind: RowKind.claim, number: claims.fencingToken(row), ttlMs: claims.ttlMs(row) };
-  const keyed = (claims.flags(row) & RowFlag.keyed) !== 0;
   const [grantedAt, promisedUntil] = [claims.grantedAt(row), claims.promisedUntil(row)];
   const armings = arena.armings(row - arena.base);
   slot.rememberToken(row, now);
-  removeRow(slot, row);
-  const added = addRow(slot, source, claim, { keyed, stub: 0, batch: 0 });
+  const added = replaceRow(slot, row, source);
   claims.setGrantedAt(added, grantedAt);
   arena.setPromisedUntil(added - arena.base, promisedUntil);
   // The renewals in flight will arm the old row, if it still has this fencing token.
   if (added === row) for (let i = 0; i < armings; i++) claims.disarm(added);
-  const contendedLock = slot.contendedLockOf(added);
-  if (contendedLock !== undefined) sortRows(slot, contendedLock.holders);
+  return added;
+}
+
+const KEPT_FLAGS = RowFlag.kind | RowFlag.mode | RowFlag.keyed | RowFlag.byNumber | RowFlag.contendedLock;
+
+/** Stores a claim in a new row, which has the position of the old one in its lock. */
+function replaceRow(slot: Slot, row: number, source: RowSource): number {
+  const { claims } = slot;
+  const [number, ttlMs, flags] = [claims.fencingToken(row), claims.ttlMs(row), claims.flags(row)];
+  const replace = (): number => {
+    forgetExtras(slot, row);
+    claims.remove(row);
+    return claims.insert(source, number, ttlMs, flags & KEPT_FLAGS);
+  };
+  const contendedLock = slot.contendedLockOf(row);
+  if (contendedLock === undefined) return replace();
+  const added = contendedLock.replaceHolder(claims, row, replace);
+  slot.extras.contendedLocks.delete(row);
+  slot.extras.contendedLocks.set(added, contendedLock);
   return added;
 }
 
@@ -144,13 +158,6 @@ function copyWithToken({ claims }: Slot, row: number, token: Uint8Array, adopter
       lockDelayMs: claims.lockDelayMs(row),
     },
   );
-}
-
-/** Puts the holders or waiters of a lock back into the order of their numbers, after one was added again. */
-export function sortRows(slot: Slot, rows: Set<number>): void {
-  const sorted = slot.sortByNumber([...rows]);
-  rows.clear();
-  for (const row of sorted) rows.add(row);
 }
 
 /**

@@ -91,7 +91,7 @@ export function durableState(slot: Slot): unknown {
   const locks = [...new Set(slot.extras.contendedLocks.values())]
     .map(({ holders, heldPermits, waiters, delay, first }) => ({
       name: rowInWords(slot, first).name,
-      holders: numbers(holders),
+      holders: numbers(holders.values()),
       heldPermits,
       waiters: numbers(waiters),
       delay: delay === 0 ? 0 : claims.fencingToken(delay),

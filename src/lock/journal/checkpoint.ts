@@ -189,7 +189,8 @@ function putLock(chunks: ChunkWriter, slot: Slot, row: number, handOverAt?: numb
     return 1;
   }
   if (contendedLock.first !== row) return 0;
-  for (const holder of contendedLock.holders) putRow(chunks, RecordKind.claim, slot, holder, handOverAt);
+  for (const holder of contendedLock.holders.values())
+    putRow(chunks, RecordKind.claim, slot, holder, handOverAt);
   for (const waiter of contendedLock.waiters) putRow(chunks, RecordKind.waiter, slot, waiter, undefined);
   if (contendedLock.delay !== 0) putRow(chunks, RecordKind.delay, slot, contendedLock.delay, handOverAt);
   return contendedLock.holders.size;

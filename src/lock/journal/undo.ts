@@ -7,7 +7,7 @@
  */
 import type { Slot } from '../slot.ts';
 import { RowKind, WithdrawReason } from '../table/row-kinds.ts';
-import { dropStub, removeRow, sortRows } from '../transitions.ts';
+import { dropStub, removeRow } from '../transitions.ts';
 import { type Effect, EffectKind, type EffectWriter, readEffects } from './effects.ts';
 import { loadRow } from './replay.ts';
 
@@ -118,6 +118,5 @@ function restoreRow(slot: Slot, old: Effect | undefined): number {
 
 /** Restored rows were added last, but holders and waiters belong in the order of their numbers. */
 function restoreOrder(slot: Slot): void {
-  for (const { holders, waiters } of new Set(slot.extras.contendedLocks.values()))
-    for (const rows of [holders, waiters]) sortRows(slot, rows);
+  for (const contendedLock of new Set(slot.extras.contendedLocks.values())) contendedLock.sort(slot.claims);
 }

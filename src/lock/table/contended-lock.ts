@@ -2,10 +2,10 @@
  * A lock with several holders, with waiters, or with a lock delay. Nearly all locks
  * have one holder and no ContendedLock.
  *
- * The sets keep insertion order: holders in the order of their grants, waiters in
- * the order of the queue.
+ * Holders are in the order of their grants, and waiters in the order of the queue.
  */
 import type { ClaimTable } from './claim-table.ts';
+import type { QueueIndex } from './long-queue/queue-index.ts';
 import type { HolderNotices } from './many-holders/holder-notices.ts';
 import { RowKind } from './row-kinds.ts';
 import { TokenIndex } from './many-holders/token-index.ts';
@@ -14,7 +14,8 @@ import { TokenIndex } from './many-holders/token-index.ts';
 const LINEAR_SEARCH_MAX = 8;
 
 export class ContendedLock {
-  readonly holders = new Set<number>();
+  /** Rows by their fencing tokens, so that an adopted claim keeps its position although it gets a new row. */
+  readonly holders = new Map<number, number>();
   readonly waiters = new Set<number>();
   /** The sum of the holders' permits. */
   heldPermits = 0;
@@ -26,6 +27,8 @@ export class ContendedLock {
   checkedAt = -Infinity;
   /** Exists only if the last waiter found many holders. */
   notices: HolderNotices | undefined;
+  /** Exists only if the queue is long, and had to be searched. */
+  queueIndex: QueueIndex | undefined;
   /** Exists only when there are many rows. */
   private byToken: TokenIndex | undefined;
 
@@ -44,7 +47,7 @@ export class ContendedLock {
 
   /** Returns the oldest holder. Without holders: the first waiter, then the delay. */
   oldestRow(): number {
-    for (const row of this.holders) return row;
+    for (const row of this.holders.values()) return row;
     for (const row of this.waiters) return row;
     return this.delay;
   }
@@ -55,22 +58,45 @@ export class ContendedLock {
       this.delay = row;
       return;
     }
-    if (kind === RowKind.waiter) this.waiters.add(row);
+    if (kind === RowKind.waiter) this.addWaiter(row);
     else this.addHolder(claims, row);
     this.byToken?.add(claims, row);
   }
 
-  /** Moves a waiter to the end of the holders. */
+  /** Moves a waiter that has got its fencing token to the end of the holders. */
   promote(claims: ClaimTable, row: number): void {
-    this.waiters.delete(row);
+    this.removeWaiter(row);
     this.addHolder(claims, row);
   }
 
   remove(claims: ClaimTable, row: number): void {
     if (this.delay === row) this.delay = 0;
     this.notices?.remove(row);
-    if (this.holders.has(row)) this.heldPermits -= claims.permits(row);
-    if (this.holders.delete(row) || this.waiters.delete(row)) this.byToken?.remove(claims, row);
+    const isHolder = claims.kind(row) === RowKind.claim && this.holders.delete(claims.fencingToken(row));
+    if (isHolder) this.heldPermits -= claims.permits(row);
+    if (isHolder || this.removeWaiter(row)) this.byToken?.remove(claims, row);
+  }
+
+  /** `replace` frees a holder's row, and returns a new one with the same fencing token and permits. */
+  replaceHolder(claims: ClaimTable, row: number, replace: () => number): number {
+    this.notices?.remove(row);
+    this.byToken?.remove(claims, row);
+    const added = replace();
+    this.holders.set(claims.fencingToken(added), added);
+    this.byToken?.add(claims, added);
+    if (this.first === row) this.first = added;
+    return added;
+  }
+
+  /** Puts holders and waiters back into the order of their numbers, after some were added again. */
+  sort(claims: ClaimTable): void {
+    const byNumber = (a: number, b: number): number => claims.fencingToken(a) - claims.fencingToken(b);
+    const [holders, waiters] = [[...this.holders.values()].sort(byNumber), [...this.waiters].sort(byNumber)];
+    this.holders.clear();
+    this.waiters.clear();
+    for (const row of holders) this.holders.set(claims.fencingToken(row), row);
+    for (const row of waiters) this.waiters.add(row);
+    this.queueIndex = undefined;
   }
 
   /** The holder or waiter with this token, 0 = none. */
@@ -79,19 +105,32 @@ export class ContendedLock {
       this.byToken ??= this.index(claims);
       return this.byToken.find(claims, bytes, at, length);
     }
-    for (const row of this.holders) if (claims.hasToken(row, bytes, at, length)) return row;
+    for (const row of this.holders.values()) if (claims.hasToken(row, bytes, at, length)) return row;
     for (const row of this.waiters) if (claims.hasToken(row, bytes, at, length)) return row;
     return 0;
   }
 
   private addHolder(claims: ClaimTable, row: number): void {
-    this.holders.add(row);
+    this.holders.set(claims.fencingToken(row), row);
     this.heldPermits += claims.permits(row);
+  }
+
+  private addWaiter(row: number): void {
+    this.waiters.add(row);
+    if (this.queueIndex?.isFull) this.queueIndex = undefined;
+    this.queueIndex?.add(row);
+  }
+
+  private removeWaiter(row: number): boolean {
+    if (!this.waiters.delete(row)) return false;
+    this.queueIndex?.remove(row);
+    if (this.waiters.size === 0) this.queueIndex = undefined;
+    return true;
   }
 
   private index(claims: ClaimTable): TokenIndex {
     const byToken = new TokenIndex();
-    for (const row of this.holders) byToken.add(claims, row);
+    for (const row of this.holders.values()) byToken.add(claims, row);
     for (const row of this.waiters) byToken.add(claims, row);
     return byToken;
   }

@@ -9,6 +9,7 @@
  * while a client is connected for it. One without a client is not granted, and its
  * timer removes it.
  */
+import { detachAll } from '../../lock/queue.ts';
 import { detach, expire, heldFor, grantBacklog } from '../../lock/machine.ts';
 import type { JobRoom } from '../../lock/machine-observer.ts';
 import { RowKind } from '../../lock/table/row-kinds.ts';
@@ -153,7 +154,7 @@ export class AttachedClients {
     this.backlog.delete(owned);
     if (!slot.hasExtras) return;
     for (const waiter of slot.extras.attached.values()) redirect(Kind.acquire, waiter);
-    slot.extras.attached.clear();
+    detachAll(slot);
     this.notifications.watches.removeAll(slot, (watcher) => redirect(Kind.watch, watcher));
   }
 }

@@ -149,7 +149,7 @@ function rowFieldsOf(slot: Slot, row: number): Record<string, unknown> {
     permits: slot.permits(row),
     lockDelayMs: slot.lockDelayMs(row),
     stubs: numbers([slot.stub(row), slot.batch(row)]),
-    holders: numbers(lock?.holders),
+    holders: numbers(lock?.holders.values()),
     waiters: numbers(lock?.waiters),
     delay: numbers([lock?.delay ?? 0]),
     heldPermits: lock?.heldPermits,

@@ -12,16 +12,16 @@
 export const REPEAT_AFTER_MS = 100;
 
 export class HolderNotices {
-  private readonly holders: ReadonlySet<number>;
+  private readonly holders: ReadonlyMap<number, number>;
   private readonly untold: Set<number>;
   /** Row → when it was told, oldest first. */
   private readonly toldOnce = new Map<number, number>();
   /** The number of waiters since all holders were told. */
   private waiters = 0;
 
-  constructor(holders: ReadonlySet<number>) {
+  constructor(holders: ReadonlyMap<number, number>) {
     this.holders = holders;
-    this.untold = new Set(holders);
+    this.untold = new Set(holders.values());
   }
 
   /** Call whenever a holder's listener is set. */
@@ -50,6 +50,6 @@ export class HolderNotices {
     }
     if (++this.waiters < holders.size) return due;
     this.waiters = 0;
-    return [...holders];
+    return [...holders.values()];
   }
 }

@@ -64,7 +64,7 @@ export function identify(slot: Slot, row: number): Identified {
 export function describeWaiting(slot: Slot, row: number, op: Op, now: number): Waiting {
   const isIdentified = op.has(KindFlag.identified);
   const oldest = oldestHolder(slot, row);
-  const waiters = [...(slot.contendedLockOf(row)?.waiters ?? [])].slice(0, LIMITS.waitersShownMax);
+  const waiters = [...(slot.contendedLockOf(row)?.waiters.values().take(LIMITS.waitersShownMax) ?? [])];
   const claimOf = (holder: number): Held & Identified => ({
     ...describeHeld(slot, holder, now),
     ...identify(slot, holder),

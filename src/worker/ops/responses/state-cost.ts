@@ -26,7 +26,7 @@ export function stateCostMs(slot: Slot, row: number, enoughMs = Infinity): numbe
   const contendedLock = slot.contendedLockOf(row);
   if (contendedLock === undefined) return 0;
   let costMs = 0;
-  for (const holder of contendedLock.holders) {
+  for (const holder of contendedLock.holders.values()) {
     costMs += costMsOf(1, slot.ownerLength(holder) + slot.metadataLength(holder));
     if (costMs > enoughMs) break;
   }
