@@ -162,7 +162,7 @@ export class Gate {
   // ---- HTTP
 
   /**
-   * An HTTP connection has only one open request, so that request never waits. Its route has applied step 1. While the
+   * An HTTP connection has only one open request, so only its further steps wait. Its route has applied step 1. While the
    * process sheds, new work needs room at its destination (step 5).
    *
    * @param flowOf is called only if step 5 or 6 may reject the request, because it costs system calls
@@ -184,9 +184,15 @@ export class Gate {
    * A batch can't be split, so it waits as a whole: as upkeep if it has nothing else, and otherwise as new work.
    *
    * @param kinds of its items
+   * @param size of its body, in bytes
    * @param take is called now or after the wait, unless this returns `full`, because the caps leave no room
    */
-  submitBatch({ flow, receivedAt }: Arrival, kinds: readonly number[], take: Waiting['take']): 'full' | void {
+  submitBatch(
+    { flow, receivedAt }: Arrival,
+    kinds: readonly number[],
+    size: number,
+    take: Waiting['take'],
+  ): 'full' | void {
     const { overload } = this;
     const count = kinds.length;
     const work = count - kinds.filter(isUpkeep).length;
@@ -198,8 +204,14 @@ export class Gate {
     const verdict = overload.decide(queue, count, hasUpkeep);
     if (verdict !== undefined) return take(verdict);
     const hasRenewal = kinds.some(isRenewal);
-    // The items have been validated, so their number bounds their size.
-    overload.hold(queue, { count, size: 0, receivedAt, hasUpkeep, hasRenewal, next: undefined, take });
+    overload.hold(queue, { count, size, receivedAt, hasUpkeep, hasRenewal, next: undefined, take });
+  }
+
+  /** Whether the verdict rejects every item of a batch, which then need not be parsed. If so, counts them as shed. */
+  shedsBatch({ flow, verdict }: Arrival, kinds: readonly number[]): boolean {
+    if (!kinds.every((kind) => sheds(verdict, kind))) return false;
+    for (const kind of kinds) this.overload.report.countOp(kind, verdict.reason, flow.name);
+    return true;
   }
 
   /** For a WebSocket's handshake. Its rate is no reason, because the client may have locks to renew. */

@@ -2,11 +2,15 @@
 import type { ErrorCode } from '../../platform/errors.ts';
 import type { ResponseBytes } from '../../protocol/binary/response.ts';
 
-/**
- * Admission counts a request as one op. A keep-alive or a session's end finds out later that it needs `count` more, and
- * they wait for their turn like other upkeep. `run` is called now or later, with false if they were shed.
- */
-export type AdmitSteps = (count: number, receivedAt: number, run: (isAdmitted: boolean) => void) => void;
+/** Admission counts a request as one op. A request on a session finds out later that it needs `count` more. */
+export type Steps = { readonly count: number; readonly receivedAt: number } & (
+  | { readonly part: 'upkeep' }
+  /** `slot` is where the first of them goes. */
+  | { readonly part: 'work'; readonly slot: number }
+);
+
+/** Calls `run` when the steps have had their turn, now or later, with false if they were shed. */
+export type AdmitSteps = (steps: Steps, run: (isAdmitted: boolean) => void) => void;
 
 /**
  * Receives the responses to a request: any number of `interim` calls, then exactly one `final` or `rejected`.
@@ -19,7 +23,7 @@ export interface Responder {
   final(source: ResponseBytes, at: number, end: number): void;
   /** The final response when it comes from the front and not from a worker. */
   rejected(code: ErrorCode): void;
-  /** Absent if the connection has only one open request, which never waits. */
+  /** Every client's connection has this. It is absent only where one coordinator calls another. */
   readonly admitSteps?: AdmitSteps;
 }
 

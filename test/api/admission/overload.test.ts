@@ -3,6 +3,7 @@ import { randomUUID } from 'node:crypto';
 import * as fc from 'fast-check';
 import { Registry } from 'prom-client';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { Exchange } from '../../../src/api/transports/http/exchange.ts';
 import type { Limits } from '../../../src/platform/config/limit-relations.ts';
 import { addOverloadMetrics } from '../../../src/platform/metrics/overload.ts';
 import { Kind, PING } from '../../../src/platform/op.ts';
@@ -305,6 +306,26 @@ describe('over HTTP', () => {
     await until(() => queued(rig) === 1);
     rig.worker.speak();
     expect((await released).body.results).toMatchObject([{ status: 204 }]);
+  });
+
+  test.each([
+    { op: 'acquire', name: 'c' },
+    { op: 'renew', name: 'a', lockToken: TOKEN },
+  ])('a batch of $op is shed whole, without being parsed', async (op) => {
+    const rig = await busyRig({ upkeepShareOps: 0, queuedOpsMax: 1 });
+    const parse = vi.spyOn(Exchange.prototype, 'fieldsOf');
+    onTestFinished(() => parse.mockRestore());
+    expect(await batch(rig, op, op, op)).toMatchObject({ status: 503, body: { code: 'overloaded' } });
+    expect(parse).not.toHaveBeenCalled();
+    expect(rig.front.core.overload.state.byReason.get('queue_full')).toBe(3);
+  });
+
+  test('a malformed batch is rejected when it gets its turn', async () => {
+    const rig = await busyRig();
+    const malformed = batch(rig, { op: 'acquire', name: 'c' }, { op: 'acquire' });
+    await until(() => queued(rig) === 2);
+    rig.worker.speak();
+    expect(await malformed).toMatchObject({ status: 400, body: { code: 'bad_request' } });
   });
 
   test('a process that stops responds to the upkeep that waits', async () => {

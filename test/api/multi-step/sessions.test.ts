@@ -1,4 +1,5 @@
 import { beforeEach, describe, expect, test } from 'vitest';
+import type { Steps } from '../../../src/api/connections/open-request.ts';
 import { Kind } from '../../../src/platform/op.ts';
 import { Section } from '../../../src/protocol/binary/response.ts';
 import {
@@ -19,6 +20,7 @@ import {
   clock,
   expectQuiet,
   hold,
+  homeSlot,
   isOf,
   gate,
   nameAway,
@@ -202,7 +204,7 @@ describe('the ops for the stubs wait for admission', () => {
     for (const one of [name, nameAway([name])]) await hold(one);
     const held: { count: number; run: (isAdmitted: boolean) => void }[] = [];
     const sent = new SentRequest();
-    sent.admitSteps = (count, _receivedAt, run) => held.push({ count, run });
+    sent.admitSteps = ({ count }, run) => held.push({ count, run });
     a.sessions.submit(Object.assign(sessionOp(kind, S), { receivedAt: clock.now() }), sent);
     await clock.run(20);
     expect([sent.results, held.map(({ count }) => count), gate.claims.length]).toEqual([[], [2], 2]);
@@ -283,6 +285,44 @@ describe('the end of a session', () => {
     expect(gate.claims.length).toBe(1);
     await clock.run(20);
     expect(gate.claims.length).toBe(0);
+    expectQuiet(a);
+  });
+});
+
+describe("an acquire's further ops wait for admission as new work", () => {
+  /** Sends acquires in the session, whose steps wait until the test runs them. */
+  function sendHeld(names: readonly string[]) {
+    const held: { steps: Steps; run: (isAdmitted: boolean) => void }[] = [];
+    const requests = names.map((name) => {
+      const sent = new SentRequest();
+      sent.admitSteps = (steps, run) => held.push({ steps, run });
+      const op = Object.assign(acquireOp(name, freshToken(), S), { receivedAt: clock.now() });
+      return { sent, handle: a.sessions.submit(op, sent)! };
+    });
+    return { held, requests };
+  }
+
+  test('also after it has waited for a widening', async () => {
+    await begin(256);
+    await open();
+    const { held, requests } = sendHeld(Array.from({ length: 60 }, (_, i) => `lock-${i}`));
+    await clock.run(100);
+    expect([held.length, gate.claims.length]).toEqual([60, 0]);
+    expect(held[0].steps).toMatchObject({ part: 'work', count: 2, slot: homeSlot() });
+    expect(held[59].steps).toMatchObject({ part: 'work', count: 1, slot: slotOf('lock-59') });
+    for (const { run } of held) run(true);
+    await clock.run(100);
+    for (const { sent } of requests) expect(sent.results).toMatchObject([{ status: 201 }]);
+    expectQuiet(a);
+  });
+
+  test('and are not sent if it was cancelled meanwhile', async () => {
+    await open();
+    const { held, requests } = sendHeld(['lock']);
+    requests[0].handle.cancel();
+    held[0].run(true);
+    await clock.run(20);
+    expect([requests[0].sent.results, gate.claims]).toMatchObject([[{ code: 'cancelled' }], []]);
     expectQuiet(a);
   });
 });

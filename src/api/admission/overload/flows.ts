@@ -31,7 +31,7 @@ export function sheds({ action }: Verdict, kind: number): boolean {
 /** A caller's turn. Its responses can then share a write. */
 export const TURN_OPS = 256;
 
-/** A frame or batch that waits for admission. */
+/** A frame, a batch, or the further steps of a request, which wait for admission. */
 export interface Waiting {
   /** The number of requests, and their size in bytes. */
   readonly count: number;
@@ -134,7 +134,7 @@ export class Flow {
 export class UpkeepFlow extends Flow {
   readonly group: string;
   /** Its position while it waits (waiting-upkeep.ts). */
-  line = 0;
+  classRank = 0;
   credit = 0;
   weight = 0;
 
@@ -151,11 +151,37 @@ export class WorkFlow extends Flow {
   /** How many of its waiting frames have renewals, and whether it has a position (waiting-flows.ts). */
   renewals = 0;
   isInLine = false;
+  private stepFlow: StepFlow | undefined = undefined;
 
   constructor(name: FlowName, groupRate?: Rate) {
     super(groupRate);
     this.name = name;
     this.upkeep = new UpkeepFlow(groupKeyOf(name));
+  }
+
+  get steps(): StepFlow {
+    return (this.stepFlow ??= new StepFlow(this));
+  }
+}
+
+/**
+ * The further steps of a connection's admitted new work. They have the connection's rank, but a queue of their own:
+ * among its frames they would wait twice for the same backlog, and a late renewal would take them along as upkeep.
+ */
+export class StepFlow extends WorkFlow {
+  private readonly requests: WorkFlow;
+
+  constructor(requests: WorkFlow) {
+    super(requests.name);
+    this.requests = requests;
+  }
+
+  override get rank(): number {
+    return this.requests.rank;
+  }
+
+  override get isLight(): boolean {
+    return this.requests.isLight;
   }
 }
 

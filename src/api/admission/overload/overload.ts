@@ -19,7 +19,8 @@ import { LIMITS } from '../../../platform/limits.ts';
 import type { Log } from '../../../platform/log.ts';
 import type { OverloadReason } from '../../../platform/metrics/overload-reasons.ts';
 import type { OverloadState } from '../../../platform/metrics/overload.ts';
-import { isUpkeep, type Op } from '../../../platform/op.ts';
+import { isUpkeep, Kind, type Op } from '../../../platform/op.ts';
+import type { Steps } from '../../connections/open-request.ts';
 import type { Backlogs } from './backlogs.ts';
 import type { Flow, Verdict, Waiting, WorkFlow } from './flows.ts';
 import {
@@ -30,6 +31,7 @@ import {
   shedAllFor,
   shedFor,
   sheds,
+  StepFlow,
   TURN_OPS,
   UpkeepFlow,
 } from './flows.ts';
@@ -131,6 +133,23 @@ export class Overload {
     }
   }
 
+  /** Calls `run` when the further steps of one of the flow's requests have had their turn, with false if they were shed. */
+  admitSteps(flow: WorkFlow, steps: Steps, run: (isAdmitted: boolean) => void): void {
+    const { count, receivedAt } = steps;
+    const queue = steps.part === 'work' ? flow.steps : flow.upkeep;
+    const take = (verdict: Verdict): void => {
+      if (verdict === ADMIT || steps.part === 'upkeep') return run(verdict === ADMIT);
+      const hasRoom = verdict === CHECK && this.hasRoomAt(steps.slot, flow);
+      if (!hasRoom) this.report.countOp(Kind.acquire, verdict.reason, flow.name);
+      run(hasRoom);
+    };
+    // The demand of new work stays in requests, as the manual defines a light caller.
+    if (steps.part === 'upkeep') this.count(queue, count, this.settings.clock.now());
+    const verdict = this.decide(queue, count);
+    if (verdict === undefined) this.hold(queue, { count, size: 0, receivedAt, next: undefined, take });
+    else take(verdict);
+  }
+
   /** Applies a verdict to one op. If false, the caller responds with `overloaded`. */
   admits(op: Op, flow: WorkFlow, verdict: Verdict): boolean {
     if (verdict === ADMIT) return true;
@@ -140,9 +159,9 @@ export class Overload {
     return false;
   }
 
-  /** Sheds the new work that waits, of one caller or of all. */
+  /** Sheds the new work that waits, of one caller or of all. Requests that were admitted keep their steps. */
   shedWaiting(flow?: WorkFlow): void {
-    for (const one of flow ? [flow] : this.work.all())
+    for (const one of flow ? [flow] : this.work.all().filter((any) => !(any instanceof StepFlow)))
       while (one.first !== undefined) this.serve(one, shedFor('closing'));
   }
 
@@ -185,9 +204,13 @@ export class Overload {
   }
 
   private hasRoomFor(op: Op, flow: WorkFlow): boolean {
+    this.settings.routing.locator.locate(op);
+    return this.hasRoomAt(op.slot, flow);
+  }
+
+  private hasRoomAt(slot: number, flow: WorkFlow): boolean {
     const { work, settings } = this;
-    settings.routing.locator.locate(op);
-    if (settings.backlogs.fillAt(op.slot) < work.headroomOf(flow) || work.takeAllowance(flow, 1)) return true;
+    if (settings.backlogs.fillAt(slot) < work.headroomOf(flow) || work.takeAllowance(flow, 1)) return true;
     work.foundNoRoom(flow);
     this.hasShed = true;
     return false;

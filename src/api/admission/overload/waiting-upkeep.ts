@@ -1,9 +1,9 @@
 /**
  * The upkeep that waits. Nobody has priority here, so nobody starves. There are turns at three levels:
  *
- *   groups   a principal, or without keys an address, however many connections it has
- *   lines    the connections of a group that have lately sent about equally much, so a thousand alike count as one
- *   flows    the connections of a line
+ *   groups       a principal, or without keys an address, however many connections it has
+ *   classes      the connections of a group that have lately sent about equally much, so a thousand alike count as one
+ *   connections  of a class, each with its flow of upkeep
  *
  * Each turn is worth TURN_OPS. A larger frame is taken whole, and its sender then skips turns (deficit round robin).
  */
@@ -15,7 +15,8 @@ const REQUEST_BYTES = LIMITS.queuedBytesMax / LIMITS.queuedOpsMax;
 /** A share would take about 6 s for this many requests, so it can't save a group that has more waiting. */
 const SHARE_WAITING_MAX = 32_768;
 
-interface Party {
+/** A group, a class or a connection. */
+interface TurnTaker {
   /** The ops that are left of its turn. */
   credit: number;
   /** The sum of `weightOf` for all that waits of it. */
@@ -23,7 +24,7 @@ interface Party {
 }
 
 /** Its members take turns, in the order of the map. It has no member without waiting requests. */
-class Circle<Key, Member extends Party> implements Party {
+class Turns<Key, Member extends TurnTaker> implements TurnTaker {
   readonly members = new Map<Key, Member>();
   credit = TURN_OPS;
   weight = 0;
@@ -45,21 +46,22 @@ class Circle<Key, Member extends Party> implements Party {
   }
 }
 
-class Line extends Circle<UpkeepFlow, UpkeepFlow> {}
-class Group extends Circle<number, Line> {}
+class ConnectionClass extends Turns<UpkeepFlow, UpkeepFlow> {}
+/** Its classes are keyed by the rank of their connections. */
+class Group extends Turns<number, ConnectionClass> {}
 
 /** In requests. Large ones count as several, so that one number bounds both their count and their memory. */
 function weightOf({ count, size }: Waiting): number {
   return Math.max(count, Math.ceil(size / REQUEST_BYTES));
 }
 
-const heaviestFirst = <T extends Party>(all: Iterable<T>): T[] =>
+const heaviestFirst = <T extends TurnTaker>(all: Iterable<T>): T[] =>
   [...all].sort((a, b) => b.weight - a.weight);
 
 export class WaitingUpkeep {
   /** The number of all waiting requests. */
   ops = 0;
-  private readonly groups = new Circle<string, Group>();
+  private readonly groups = new Turns<string, Group>();
   /** By group: the ops that were admitted since the last sweep, while room was short. */
   private readonly admitted = new Map<string, number>();
 
@@ -113,13 +115,13 @@ export class WaitingUpkeep {
   all(): UpkeepFlow[] {
     return heaviestFirst(this.groups.members.values())
       .flatMap((group) => heaviestFirst(group.members.values()))
-      .flatMap((line) => heaviestFirst(line.members.values()));
+      .flatMap((alike) => heaviestFirst(alike.members.values()));
   }
 
   add(flow: UpkeepFlow, requests: Waiting): void {
     if (flow.first === undefined) {
       flow.credit = TURN_OPS;
-      flow.line = flow.rank;
+      flow.classRank = flow.rank;
     }
     flow.push(requests);
     this.ops += requests.count;
@@ -129,42 +131,42 @@ export class WaitingUpkeep {
   /** The flow's first requests use up turns at each level. Call this before `shift`, unless they are rejected. */
   charge(flow: UpkeepFlow): void {
     const group = this.groups.members.get(flow.group)!;
-    for (const party of [group, group.members.get(flow.line)!, flow]) party.credit -= flow.first!.count;
+    for (const level of [group, group.members.get(flow.classRank)!, flow]) level.credit -= flow.first!.count;
   }
 
   shift(flow: UpkeepFlow): Waiting {
     const requests = flow.shift();
     this.ops -= requests.count;
     this.addWeight(flow, -weightOf(requests));
-    if (flow.first !== undefined && flow.line !== flow.rank) this.changeLine(flow);
+    if (flow.first !== undefined && flow.classRank !== flow.rank) this.changeClass(flow);
     return requests;
   }
 
-  private changeLine(flow: UpkeepFlow): void {
+  private changeClass(flow: UpkeepFlow): void {
     const { weight } = flow;
     const group = this.groups.members.get(flow.group)!;
-    addToLine(group, flow, -weight);
-    flow.line = flow.rank;
-    addToLine(group, flow, weight);
+    addToClass(group, flow, -weight);
+    flow.classRank = flow.rank;
+    addToClass(group, flow, weight);
   }
 
   private addWeight(flow: UpkeepFlow, weight: number): void {
     const { groups } = this;
     const group = groups.members.get(flow.group) ?? new Group();
-    addToLine(group, flow, weight);
+    addToClass(group, flow, weight);
     groups.weight += weight;
     reweigh(groups.members, flow.group, group, weight);
   }
 }
 
-function addToLine(group: Group, flow: UpkeepFlow, weight: number): void {
-  const line = group.members.get(flow.line) ?? new Line();
-  reweigh(line.members, flow, flow, weight);
-  reweigh(group.members, flow.line, line, weight);
+function addToClass(group: Group, flow: UpkeepFlow, weight: number): void {
+  const alike = group.members.get(flow.classRank) ?? new ConnectionClass();
+  reweigh(alike.members, flow, flow, weight);
+  reweigh(group.members, flow.classRank, alike, weight);
 }
 
-/** A member belongs to its circle for as long as anything of it waits. */
-function reweigh<Key, Member extends Party>(
+/** A member takes turns for as long as anything of it waits. */
+function reweigh<Key, Member extends TurnTaker>(
   members: Map<Key, Member>,
   key: Key,
   member: Member,

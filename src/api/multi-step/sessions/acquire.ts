@@ -7,19 +7,22 @@
  *
  *   joining     sends sessionJoin to the session's home: the slot is about to get locks.
  *               Skipped while this process knows that the slot is active, or the session
- *               wide. After several joins it widens the session, and waits for that instead
+ *               wide. After several joins it widens the session, and waits for that instead.
+ *               Either way, the next op waits until admission has room for it, as new work
  *   acquiring   sends the acquire. In a slot that was not active it may create the stub
  *               there, with the TTL of the session
  *   cancelling  the client has cancelled the acquire, or has gone. The open attempt may still
  *               be granted, but no other follows it
  *   activating  sends sessionActivate to the home. The claim is reported only after this,
- *               so that a session never outlives a claim that was reported to a client
+ *               so that a session never outlives a claim that was reported to a client.
+ *               It got its turn with the join, so it is never shed
  *
  * On a binary socket, an acquire in an active slot begins without this object, as a first attempt
  * (first-attempts.ts). It is adopted in the state `acquiring` only if that attempt doesn't decide it.
  *
  * The points at which it can fail, and the result of each:
  *
+ *   admission sheds the next step             overloaded: nothing was acquired
  *   the home rejects the join with            nothing was acquired
  *   session_ended
  *   the slot has no stub, but this process    joins again: the session may still be
@@ -63,6 +66,8 @@ export interface SessionAcquireSettings {
 
 /** Once the home has confirmed twice that the session is alive, the acquire does not join again. */
 const JOINS_MAX = 2;
+/** The join and the activation. The acquire between them was admitted with the request. */
+const JOIN_STEPS = 2;
 
 /** The slot can't tell a new stub from a late copy of the request that created the old one. */
 export const STUB_ENDED =
@@ -138,9 +143,8 @@ export class SessionAcquire implements AdoptedAcquire {
 
   cancel(): void {
     if (this.state === 'acquiring') this.state = 'cancelling';
-    if (this.state !== 'joining') return this.wait?.cancel();
-    this.state = 'done';
-    this.calls.defer(() => this.fault('cancelled'));
+    if (this.state === 'joining') this.giveUp('cancelled');
+    else this.wait?.cancel();
   }
 
   /** If the lock was already acquired, the claim stays with the session. */
@@ -158,17 +162,40 @@ export class SessionAcquire implements AdoptedAcquire {
   private join(): void {
     this.state = 'joining';
     if (this.joins === 0 && !this.hasWaitedForWidening && this.waitsForWidening()) return;
+    const { calls, name, slot } = this;
     this.joins++;
-    this.name.atHome(op, Kind.sessionJoin, this.lastStepsFrom(), this.slot);
-    this.calls.call(op, RetryOn.unknown, (reply) => this.joined(reply));
+    name.atHome(op, Kind.sessionJoin, this.receivedAt, slot);
+    const home = calls.slots.slotOfKey(op.bytes, op.keyAt, op.keyLength, op.namespaceLength);
+    this.inTurn(JOIN_STEPS, home, () => {
+      name.atHome(op, Kind.sessionJoin, this.lastStepsFrom(), slot);
+      calls.callAt(home, op, RetryOn.unknown, (reply) => this.joined(reply));
+    });
+  }
+
+  /** Calls `send` when admission has room for `count` ops, of which the first goes to `slot`. */
+  private inTurn(count: number, slot: number, send: () => void): void {
+    const admitSteps = this.responder?.admitSteps;
+    if (admitSteps === undefined) return send();
+    admitSteps({ part: 'work', count, slot, receivedAt: this.lastStepsFrom() }, (isAdmitted) => {
+      if (this.state !== 'joining') return;
+      if (isAdmitted) send();
+      else this.giveUp('overloaded');
+    });
+  }
+
+  /** Ends the request before its acquire was sent. The response must not come during the call that submitted it. */
+  private giveUp(code: ErrorCode): void {
+    this.state = 'done';
+    this.calls.defer(() => this.fault(code));
   }
 
   private waitsForWidening(): boolean {
     const { known, widenings, name, slot } = this;
     const widened = (): void => {
       if (this.state !== 'joining') return;
-      if (!known.isActive(name, slot)) this.join();
-      else if (!this.acquire()) this.fault(this.calls.connections.overloaded());
+      if (!known.isActive(name, slot)) return this.join();
+      // Thousands may have waited, while the room that they were admitted for went to others.
+      this.inTurn(1, slot, () => this.acquireOrReject());
     };
     this.hasWaitedForWidening = true;
     if (!widenings.has(name) && known.joins(name, slot)) widenings.start(name, slot);
@@ -183,6 +210,10 @@ export class SessionAcquire implements AdoptedAcquire {
     if (response.code !== 0) return this.respond(source, at, end);
     this.isNew = response.detailBytes[response.detailAt] !== 1;
     this.ttlMs = response.ttlMs;
+    this.acquireOrReject();
+  }
+
+  private acquireOrReject(): void {
     if (!this.acquire()) this.fault(this.calls.connections.overloaded());
   }
 

@@ -16,14 +16,13 @@ import { SessionName } from './session-name.ts';
 
 const response = new OpResponse();
 const out = new ResponseBytes(new ArrayBuffer(256));
-const admitAtOnce: AdmitSteps = (_count, _receivedAt, run) => run(true);
 
 export class SessionRequest implements OpenRequest, SessionContext {
   readonly calls: InternalCalls;
   readonly known: KnownSessions;
   readonly name: SessionName;
   readonly receivedAt: number;
-  private readonly admitSteps: AdmitSteps;
+  private readonly admitSteps: AdmitSteps | undefined;
   /** The session's id if the binary parser generated it, since the client learns it from the response. */
   private readonly madeId: Uint8Array | undefined;
   private responder: Responder | undefined;
@@ -36,7 +35,7 @@ export class SessionRequest implements OpenRequest, SessionContext {
     this.receivedAt = op.receivedAt;
     this.madeId = flags & OpFlag.madeToken ? copyOf(bytes, tokenAt, tokenAt + tokenLength) : undefined;
     this.responder = responder;
-    this.admitSteps = responder.admitSteps ?? admitAtOnce;
+    this.admitSteps = responder.admitSteps;
   }
 
   /** These requests do not wait, so there is nothing to cancel. */
@@ -49,8 +48,8 @@ export class SessionRequest implements OpenRequest, SessionContext {
   /** Calls `run` when the ops for the session's stubs have had their turn. A wide session's terms count as one. */
   admitStubs({ listed, wide }: SlotList, run: (isAdmitted: boolean) => void): void {
     const count = listed.length + (wide === undefined ? 0 : 1);
-    if (count === 0) run(true);
-    else this.admitSteps(count, this.receivedAt, run);
+    if (count === 0 || this.admitSteps === undefined) run(true);
+    else this.admitSteps({ part: 'upkeep', count, receivedAt: this.receivedAt }, run);
   }
 
   /** Passes on a rejection of the home. */

@@ -355,10 +355,10 @@ export class Http {
   private batch(exchange: Exchange): void {
     readQuery(exchange.query, [], exchange.problems);
     if (exchange.problems.length > 0) return exchange.malformed();
-    exchange.readBody(LIMITS.batchBytesMax, (fields) => {
+    exchange.readBytes(LIMITS.batchBytesMax, (body) => {
       const mayBeStale = this.settings.staleRequests.mayHaveWaited(this.settings.clock.now());
       if (this.passesRestrictions(exchange, Kind.acquire, mayBeStale))
-        submitBatch(this.settings, exchange, fields);
+        submitBatch(this.settings, exchange, body);
     });
   }
 

@@ -22,14 +22,7 @@ export interface FrameContext {
 
 export class HeldFrames {
   readonly freshness: Freshness;
-  readonly admitSteps: AdmitSteps = (count, receivedAt, run) => {
-    const { overload } = this;
-    const { upkeep } = this.arrival.flow;
-    overload.count(upkeep, count, this.context.clock.now());
-    if (overload.decide(upkeep, count) !== undefined) return run(true);
-    const take = (verdict: Verdict): void => run(verdict === ADMIT);
-    overload.hold(upkeep, { count, size: 0, receivedAt, next: undefined, take });
-  };
+  readonly admitSteps: AdmitSteps = (steps, run) => this.overload.admitSteps(this.arrival.flow, steps, run);
   private readonly context: FrameContext;
   private readonly arrival: Arrival;
   private readonly overload: Overload;

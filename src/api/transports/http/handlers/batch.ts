@@ -19,6 +19,7 @@ import { LIMITS } from '../../../../platform/limits.ts';
 import { isRenewal, isUpkeep, Kind, type Op } from '../../../../platform/op.ts';
 import { OpResponse, type ResponseBytes, readResponse } from '../../../../protocol/binary/response.ts';
 import type { CallerBytes } from '../../../../protocol/caller.ts';
+import { kindsOfBatch } from '../../../../protocol/json/batch-kinds.ts';
 import { detailOf, renderFault, renderOutcome, renderUnknown } from '../../../../protocol/json/response.ts';
 import { type Fields, JSON_OPS, FieldSource } from '../../../../protocol/json/fields.ts';
 import { type JsonRequest, OpBuilder } from '../../../../protocol/json/request.ts';
@@ -31,7 +32,7 @@ import { originOf } from '../../../admission/expensive-reads.ts';
 import { shedFor, type Verdict } from '../../../admission/overload/flows.ts';
 import { flowOf, type HttpContext } from './ops.ts';
 import { mayHoldLock } from '../../../multi-step/orphans.ts';
-import type { Responder } from '../../../connections/open-request.ts';
+import type { AdmitSteps, Responder } from '../../../connections/open-request.ts';
 import { Arrival, countsTowardRate } from '../../../admission/gate.ts';
 
 const BATCH_FIELDS = ['ops', 'atomic', 'stragglerMs'];
@@ -42,21 +43,55 @@ const TOO_LARGE = `The states of locks with many holders may take ${LIMITS.reque
 const builder = new OpBuilder();
 const response = new OpResponse();
 
-export function submitBatch(context: HttpContext, exchange: Exchange, fields: Fields): void {
+/** Admits the batch by the kinds of its items. It is parsed only when it gets its turn, so shedding it costs little. */
+export function submitBatch(context: HttpContext, exchange: Exchange, body: Buffer): void {
+  const { identity } = exchange;
+  const { gate } = context;
+  const kinds = kindsOfBatch(body);
+  // Each item of new work counts toward the rate limit. An empty batch counts as one request.
+  if (kinds.length === 0) kinds.push(0);
+  const arrival = new Arrival(identity, flowOf(context, exchange), 'beforeGate');
+  const now = (arrival.receivedAt = context.clock.now());
+  const isCounted = kinds.map(countsTowardRate);
+  const counted = isCounted.filter(Boolean).length;
+  const isWithinRate = counted === 0 || identity.admit(now);
+  if (!isWithinRate && counted === kinds.length) return exchange.rateLimited(identity.rate.waitMs);
+  // The first item has already been charged.
+  if (isWithinRate && counted > 0) identity.rate.charge(counted - 1);
+  const isOverRate = isWithinRate ? [] : isCounted;
+  const sender = { arrival, origin: originOf(exchange), address: exchange.recordedAddress, isOverRate };
+  // The listener reuses the body's memory.
+  const copy = Buffer.from(body);
+  const take = (verdict: Verdict): void => {
+    // Nobody waits for the new work of an aborted exchange.
+    arrival.verdict = exchange.waiting || verdict.action === 'shedAll' ? verdict : shedFor('closing');
+    if (gate.shedsBatch(arrival, kinds)) return exchange.fault('overloaded');
+    const batch = readBatch(context, exchange, copy);
+    if (batch === undefined) return;
+    const { items, isAtomic, stragglerMs = kinds.every(isUpkeep) ? Infinity : undefined } = batch;
+    if (items.length === 0) exchange.json(200, '{"results":[]}');
+    else if (isAtomic) submitAtomic(context, exchange, items, arrival);
+    else new Batch(context, exchange, items, { ...sender, stragglerMs }).submit();
+  };
+  const guarded = (verdict: Verdict): void => exchange.guard(() => take(verdict));
+  if (gate.submitBatch(arrival, kinds, copy.length, guarded) === 'full')
+    exchange.fault(context.connections.overloaded());
+}
+
+interface BatchBody {
+  readonly items: readonly unknown[];
+  readonly isAtomic: boolean;
+  readonly stragglerMs: number | undefined;
+}
+
+/** Parses a batch and checks all its items. If anything is invalid, sends the error and returns undefined. */
+function readBatch(context: HttpContext, exchange: Exchange, body: Buffer): BatchBody | undefined {
+  const fields = exchange.fieldsOf(body);
+  if (fields === undefined) return undefined;
   for (const field of Object.keys(fields)) {
     if (!BATCH_FIELDS.includes(field)) exchange.problem(`/${field.slice(0, 64)}`, 'unknown field');
   }
   const { ops, atomic, stragglerMs } = fields;
-  const { identity } = exchange;
-  // Each item of new work counts toward the rate limit. An empty batch counts as one request.
-  const items: readonly unknown[] = Array.isArray(ops) ? ops : [];
-  const all = items.length > 0 ? items.map((item) => kindOf(item) ?? 0) : [0];
-  const arrival = new Arrival(identity, flowOf(context, exchange), 'beforeGate');
-  const now = (arrival.receivedAt = context.clock.now());
-  const isCounted = all.map(countsTowardRate);
-  const counted = isCounted.filter(Boolean).length;
-  const isWithinRate = counted === 0 || identity.admit(now);
-  if (!isWithinRate && counted === all.length) return exchange.rateLimited(identity.rate.waitMs);
   if (atomic !== undefined && typeof atomic !== 'boolean')
     exchange.problem('/atomic', 'must be true or false');
   if (stragglerMs !== undefined && !isStragglerMs(stragglerMs))
@@ -64,7 +99,8 @@ export function submitBatch(context: HttpContext, exchange: Exchange, fields: Fi
   if (!Array.isArray(ops)) exchange.problem('/ops', 'must be an array of ops');
   else if (ops.length > LIMITS.batchOpsMax)
     exchange.problem('/ops', `must have at most ${LIMITS.batchOpsMax} ops`);
-  if (exchange.problems.length > 0) return exchange.malformed();
+  if (exchange.problems.length > 0) return void exchange.malformed();
+  const items = ops as readonly unknown[];
   builder.clear();
   const names = new Set<string>();
   for (const [i, item] of items.entries()) {
@@ -79,26 +115,8 @@ export function submitBatch(context: HttpContext, exchange: Exchange, fields: Fi
     }
     names.add(builder.quotedName);
   }
-  if (builder.problems.length > 0) return exchange.malformed(builder.problems);
-  if (items.length === 0) return exchange.json(200, '{"results":[]}');
-  // The first item has already been charged.
-  if (isWithinRate && counted > 0) identity.rate.charge(counted - 1);
-  const isOverRate = isWithinRate ? [] : isCounted;
-  const sender = {
-    arrival,
-    origin: originOf(exchange),
-    address: exchange.recordedAddress,
-    isOverRate,
-    stragglerMs: (stragglerMs as number | undefined) ?? (all.every(isUpkeep) ? Infinity : undefined),
-  };
-  const take = (verdict: Verdict): void => {
-    // Nobody waits for the new work of an aborted exchange.
-    arrival.verdict = exchange.waiting || verdict.action === 'shedAll' ? verdict : shedFor('closing');
-    if (atomic === true) submitAtomic(context, exchange, items, arrival);
-    else new Batch(context, exchange, items, sender).submit();
-  };
-  if (context.gate.submitBatch(arrival, all, (verdict) => exchange.guard(() => take(verdict))) === 'full')
-    exchange.fault(context.connections.overloaded());
+  if (builder.problems.length > 0) return void exchange.malformed(builder.problems);
+  return { items, isAtomic: atomic === true, stragglerMs: stragglerMs as number | undefined };
 }
 
 /** Read when the batch arrives, because the exchange may have been aborted when its turn comes. */
@@ -195,6 +213,8 @@ class Batch implements Connection {
   /** The shortest time that any result so far may wait, and the timers that enforce these times. */
   private patienceMs = Infinity;
   private readonly timers: Timer[] = [];
+  private readonly admitSteps: AdmitSteps = (steps, run) =>
+    this.context.gate.overload.admitSteps(this.sender.arrival.flow, steps, run);
 
   constructor(context: HttpContext, exchange: Exchange, items: readonly unknown[], sender: Sender) {
     this.context = context;
@@ -275,6 +295,7 @@ class Batch implements Connection {
 
   private responderFor(i: number, name: string): Responder {
     return {
+      admitSteps: this.admitSteps,
       interim: () => {},
       final: (source, at) => {
         readResponse(source, at, response);

@@ -27,7 +27,7 @@ import { respondWithWaiters } from './identities.ts';
 import { mayHoldLock } from '../../../multi-step/orphans.ts';
 import { type ExpensiveReadsSettings, originOf } from '../../../admission/expensive-reads.ts';
 import type { WorkFlow } from '../../../admission/overload/flows.ts';
-import type { OpenRequest, Responder } from '../../../connections/open-request.ts';
+import type { AdmitSteps, OpenRequest, Responder } from '../../../connections/open-request.ts';
 import type { Gate } from '../../../admission/gate.ts';
 import type { StaleRequests } from '../../../admission/stale-requests.ts';
 
@@ -318,6 +318,18 @@ class Coordinated implements Responder {
   abort(): void {
     if (this.request.madeToken) this.handle?.cancel();
     else this.handle?.leave();
+  }
+
+  get admitSteps(): AdmitSteps {
+    return (steps, run) => {
+      const { context, exchange } = this;
+      const { overload } = context.gate;
+      if (overload.admitsAtOnce(steps.count)) return run(true);
+      // A session's end goes on after a disconnect, when the client's address is no longer known.
+      const { principal } = exchange.identity;
+      const flow = exchange.waiting ? flowOf(context, exchange) : overload.flows.ofHttp(principal, '', 0);
+      overload.admitSteps(flow, steps, run);
+    };
   }
 
   interim(): void {}
