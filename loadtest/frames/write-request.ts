@@ -23,7 +23,8 @@ export function writeRequest(out: GrowingBytes, op: Op, idempotencyKey = NONE): 
   } else {
     const hasOptional =
       kind === Kind.acquire && (op.hasOptions || op.sessionLength !== 0 || idempotencyKey.length !== 0);
-    const at = hasOptional ? writeFullAcquire(out, op, idempotencyKey) : writeCheckedRequest(out, op);
+    const write = kind === Kind.adopt ? writeAdopt : writeCheckedRequest;
+    const at = hasOptional ? writeFullAcquire(out, op, idempotencyKey) : write(out, op);
     let flags = op.flags & OpFlag.full ? Flag.labels : 0;
     if (op.flags & OpFlag.events) flags |= Flag.events;
     if (op.isCachedRead) flags |= Flag.cached;
@@ -64,6 +65,21 @@ function writeFullAcquire(out: GrowingBytes, op: Op, idempotencyKey: Uint8Array)
   to = copyBytes(op.bytes, op.metadataAt, op.metadataLength, bytes, to);
   to = copyBytes(op.bytes, op.sessionAt, op.sessionLength, bytes, to);
   copyBytes(idempotencyKey, 0, idempotencyKey.length, bytes, to);
+  return at;
+}
+
+/** Without an owner. The op has the new token in the place of one. */
+function writeAdopt(out: GrowingBytes, op: Op): number {
+  const fixed = FIXED_BYTES[Kind.adopt];
+  const at = writeRequestHead(out, op, fixed + op.keyLength + op.tokenLength + op.ownerLength);
+  const { view, bytes } = out;
+  view.setUint32(at + 8, op.ttlMs, true);
+  view.setUint16(at + 12, op.keyLength, true);
+  view.setUint8(at + 14, op.tokenLength);
+  view.setUint8(at + 15, op.ownerLength);
+  let to = copyBytes(op.bytes, op.keyAt, op.keyLength, bytes, at + fixed);
+  to = copyBytes(op.bytes, op.tokenAt, op.tokenLength, bytes, to);
+  copyBytes(op.bytes, op.ownerAt, op.ownerLength, bytes, to);
   return at;
 }
 

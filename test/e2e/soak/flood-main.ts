@@ -4,9 +4,11 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { createSecureContext } from 'node:tls';
 import { Client } from 'undici';
 import { WebSocket } from 'ws';
+import { needsLockToken } from '../../../src/protocol/field-checks.ts';
+import { type Route, ROUTES } from '../../../src/protocol/openapi/routes.ts';
 import { Flood } from '../../sim/overload/generated/flood.ts';
 import type { FloodKind } from '../../sim/overload/generated/kinds.ts';
-import { type Call, fitsBatch, SocketCalls, type Wire } from '../../sim/overload/generated/wire.ts';
+import { type Call, kindOf, SocketCalls, type Wire } from '../../sim/overload/generated/wire.ts';
 
 export interface FloodOrder {
   readonly kind: FloodKind;
@@ -19,10 +21,23 @@ export interface FloodOrder {
 
 const STEP_MS = 10;
 const CONNECT_MS_MAX = 120_000;
-const SESSION_METHODS: Record<string, string> = {
-  'session.get': 'GET',
-  'session.keepalive': 'PUT',
-  'session.end': 'DELETE',
+/** The route of each op that travels alone. */
+const SINGLE_ROUTES: Readonly<Record<string, Route>> = {
+  acquire: ROUTES.acquireLock,
+  renew: ROUTES.renewLock,
+  release: ROUTES.releaseLock,
+  force: ROUTES.releaseLock,
+  get: ROUTES.getLock,
+  verify: ROUTES.verifyLock,
+  downgrade: ROUTES.downgradeLock,
+  adopt: ROUTES.adoptLock,
+  'job.get': ROUTES.getJob,
+  'job.reset': ROUTES.resetFiring,
+  'job.skip': ROUTES.skipFiring,
+  'session.open': ROUTES.openSession,
+  'session.get': ROUTES.getSessionByHeader,
+  'session.keepalive': ROUTES.keepSessionAliveByHeader,
+  'session.end': ROUTES.endSessionByHeader,
 };
 
 const [{ kind, prefix, urls, key, ms, opsPerMs }] = (await once(process, 'message')) as [FloodOrder];
@@ -59,16 +74,19 @@ function requestOf(calls: readonly Call[]): {
   body?: string;
   headers?: Record<string, string>;
 } {
-  const post = (path: string, body: object) => ({ method: 'POST', path, body: JSON.stringify(body) });
-  if (fitsBatch(calls[0])) return post('/v1/batch', { ops: calls.map(([one]) => one) });
-  const { op, name, ...fields } = calls[0][0];
-  if (op in SESSION_METHODS)
-    return {
-      method: SESSION_METHODS[op],
-      path: '/v1/sessions',
-      headers: { ...headers, 'holdfast-session-id': String(fields.sessionId) },
-    };
-  return post(name === undefined ? '/v1/sessions' : `/v1/locks/${name}`, fields);
+  if (kind.transport === 'http')
+    return { method: 'POST', path: '/v1/batch', body: JSON.stringify({ ops: calls.map(([one]) => one) }) };
+  const { op, name, reason, ...fields } = calls[0][0];
+  const { lockToken = '', sessionId = '', ...others } = fields;
+  const { method, path: pattern } = SINGLE_ROUTES[op];
+  const path =
+    pattern.replace('{name}', name ?? '') + (reason === undefined ? '' : `?force=true&reason=${reason}`);
+  const bodyOf = (some: object) => Object.keys(some).length > 0 && { body: JSON.stringify(some) };
+  if (needsLockToken(kindOf({ op })))
+    return { method, path, headers: { ...headers, 'holdfast-lock-token': lockToken }, ...bodyOf(others) };
+  if (name === undefined && op !== 'session.open')
+    return { method, path, headers: { ...headers, 'holdfast-session-id': sessionId } };
+  return { method, path, ...bodyOf(fields) };
 }
 
 function overHttp(): Wire {
@@ -85,7 +103,8 @@ function overHttp(): Wire {
   return (calls) => void send(calls);
 }
 
-const flood = new Flood(kind, prefix, kind.transport === 'http' ? overHttp : overSocket);
+const isOverHttp = kind.transport === 'http' || kind.transport === 'single';
+const flood = new Flood(kind, prefix, isOverHttp ? overHttp : overSocket);
 async function run(forMs: number, isDone = (): boolean => false): Promise<void> {
   for (
     const endsAt = performance.now() + forMs;

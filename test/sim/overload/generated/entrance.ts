@@ -15,14 +15,15 @@ import type { SocketContext } from '../../../../src/api/transports/sockets/socke
 import { Backlog, SocketWriter } from '../../../../src/api/transports/sockets/socket-writer.ts';
 import type { FrontCore } from '../../../../src/api/wiring/front-core.ts';
 import type { Rate } from '../../../../src/platform/config/access/allowances.ts';
-import { SOCKET_OPS } from '../../../../src/protocol/json/fields.ts';
+import { needsLockToken } from '../../../../src/protocol/field-checks.ts';
+import type { Fields } from '../../../../src/protocol/json/fields.ts';
 import { KeyedTokens } from '../../../../src/protocol/keyed-token.ts';
 import { SUBPROTOCOLS } from '../../../../src/protocol/subprotocols.ts';
-import type { Transport } from './kinds.ts';
-import { type Call, fitsBatch, SocketCalls, type Wire } from './wire.ts';
+import type { FloodTransport } from './kinds.ts';
+import { type Call, fitsBatch, kindOf, type Request, SocketCalls, type Wire } from './wire.ts';
 
 export interface Caller {
-  readonly transport: Transport;
+  readonly transport: FloodTransport;
   /** Empty without keys. */
   readonly principal: string;
   readonly address: string;
@@ -66,7 +67,12 @@ export class Entrance {
 
   connect({ transport, principal, address, rate }: Caller, onClose: () => void): Wire {
     const identity = new Identity({ ...ALL_GRANTS, principal }, { rate: new TokenBucket(rate) });
-    if (transport === 'http') return this.overHttp(identity, { address, port: ++this.ports });
+    if (transport === 'http' || transport === 'single')
+      return this.overHttp(
+        identity,
+        { address, port: ++this.ports },
+        transport === 'http' ? fitsBatch : () => false,
+      );
     const calls = new SocketCalls(transport === 'binary');
     const close = (): void => (socket.closed(), calls.closed(), onClose());
     const send = (frame: Uint8Array): number => (calls.received(Buffer.from(frame)), SendResult.sent);
@@ -85,29 +91,42 @@ export class Entrance {
     return (some) => socket.message(calls.frameOf(some).buffer, calls.isBinary);
   }
 
-  private overHttp(identity: Identity, remoteEnd: Exchange['remoteEnd']): Wire {
+  private overHttp(
+    identity: Identity,
+    remoteEnd: Exchange['remoteEnd'],
+    isBatched: (call: Call) => boolean,
+  ): Wire {
     return (calls) => {
-      const items = calls.filter(fitsBatch);
-      if (items.length > 0)
-        submitBatch(this.context, exchangeOf(identity, remoteEnd, items), { ops: items.map(([one]) => one) });
-      for (const call of calls.filter((one) => !fitsBatch(one))) {
-        const { op, name, ...fields } = call[0];
-        const hasBody = op === 'acquire' || op === 'session.open';
-        const request = new OneRequest(SOCKET_OPS.get(op)!);
-        request.name = name;
-        if (!hasBody && fields.sessionId !== undefined)
-          request.session = { id: fields.sessionId, pointer: '' };
-        submitOne(this.context, exchangeOf(identity, remoteEnd, [call]), request, hasBody ? fields : {});
+      const items = calls.filter(isBatched);
+      if (items.length > 0) {
+        const body = Buffer.from(JSON.stringify({ ops: items.map(([one]) => one) }));
+        submitBatch(this.context, exchangeOf(identity, remoteEnd, items), body);
       }
+      for (const call of calls.filter((one) => !isBatched(one)))
+        submitOne(this.context, exchangeOf(identity, remoteEnd, [call]), ...partsOf(call[0]));
     };
   }
+}
+
+/** What the path, the query and the headers of a single request say, and its body. */
+function partsOf({ op, name, reason, ...fields }: Request): [OneRequest, Fields] {
+  const request = new OneRequest(kindOf({ op }));
+  const { lockToken = '', sessionId = '', ...others } = fields;
+  request.name = name;
+  if (reason !== undefined) request.force = new Map(Object.entries({ force: 'true', reason }));
+  if (op === 'job.get') request.page = { limit: 10, before: 0 };
+  if (needsLockToken(request.kind)) request.lockToken = lockToken;
+  else if (name === undefined && op !== 'session.open') request.session = { id: sessionId, pointer: '' };
+  else return [request, fields];
+  return [request, others];
 }
 
 function exchangeOf(identity: Identity, remoteEnd: Exchange['remoteEnd'], calls: readonly Call[]): Exchange {
   const respond = (outcome: string): void => calls.forEach(([, onResponse]) => onResponse(outcome));
   const exchange: Partial<Exchange> = {
-    ...{ identity, remoteEnd, recordedAddress: NO_ADDRESS, problems: [], waiting: true },
+    ...{ identity, remoteEnd, recordedAddress: NO_ADDRESS, path: '', problems: [], waiting: true },
     guard: (step) => step(),
+    fieldsOf: (body) => JSON.parse(body.toString()) as Fields,
     failed: () => '',
     fault: respond,
     sendProblem: respond,

@@ -8,7 +8,7 @@ const BACKOFF_MS = 250;
 const LOCKS_MAX = 10_000;
 /** With this many, it renews no lock twice within a second. */
 const MANY_LOCKS = 100_000;
-/** A flood of keep-alives has this many sessions. */
+/** A flood of keep-alives has this many sessions, and one of new sessions opens this many at a time. */
 const SESSIONS = 100;
 /** In a flood of mostly unknown locks, one in this many requests finds its claim. */
 const HIT_EVERY = 7;
@@ -91,20 +91,41 @@ export class Flood {
       case 'permit':
         return { op: 'acquire', name, lockToken, ttlMs, mode: 'semaphore', limit: 2 };
       case 'wait':
+      case 'wait and cancel':
+        if (op === 'wait and cancel' && i % 2 === 1) return { op: 'cancel' };
         return { op: 'acquire', name: `${this.prefix}-${i % LOCKS_MAX}`, lockToken, ttlMs, waitMs: 100 };
+      case 'adopt permits of one semaphore':
+        return this.onSemaphore(i);
       case 'renew':
       case 'renew many':
       case 'mostly unknown renew':
         return { op: i < locks ? 'acquire' : 'renew', name, lockToken, ttlMs: 10_000 };
       case 'get':
       case 'watch':
+      case 'job.get':
         return { op, name };
+      case 'watch and unwatch':
+        return { op: i % 2 === 0 ? 'watch' : 'unwatch', name };
+      case 'ping':
+        return { op };
+      case 'job.reset':
+        return { op, name, key: 'flood' };
+      case 'job.skip':
+        return { op, name, key: 'flood', keepMs: ttlMs };
       case 'force':
         return { op, name, reason: 'flood' };
       case 'session.open':
         return { op, sessionId: lockToken, ttlMs };
       case 'session.keepalive':
         return this.onSession(i, name, lockToken);
+      case 'session.end':
+        return this.onNewSession(i, LIMITS.narrowSessionSlotsMax, { ends: true });
+      case 'new sessions of 4 locks':
+        return this.onNewSession(i, 4);
+      case 'new sessions of 40 locks':
+        return this.onNewSession(i, 40);
+      case 'new sessions of 2,000 locks':
+        return this.onNewSession(i, 2_000);
       default: {
         const plain = op.replace('unknown ', '');
         return op.includes('session') ? { op: plain, sessionId: lockToken } : { op: plain, name, lockToken };
@@ -121,12 +142,31 @@ export class Flood {
     return { op: 'session.keepalive', sessionId };
   }
 
+  /** Opens sessions, and sends all their acquires at once, as a client that knows only the protocol. */
+  private onNewSession(i: number, locks: number, { ends = false } = {}): Request {
+    const rounds = 1 + locks + Number(ends);
+    const round = Math.floor(i / SESSIONS);
+    const sessionId = tokenOf(`${this.prefix}-${Math.floor(round / rounds)}-${i % SESSIONS}`);
+    if (round % rounds === 0) return { op: 'session.open', sessionId, ttlMs: 10_000 };
+    if (round % rounds > locks) return { op: 'session.end', sessionId };
+    const name = `${this.prefix}-${i}`;
+    return { op: 'acquire', name, lockToken: tokenOf(name), sessionId };
+  }
+
+  /** Takes all permits of the largest semaphore, and passes each on again and again. */
+  private onSemaphore(i: number): Request {
+    const limit = LIMITS.holdersMax;
+    const [name, token] = [this.prefix, tokenOf(`${this.prefix}-${i}`)];
+    if (i < limit) return { op: 'acquire', name, lockToken: token, ttlMs: 10_000, mode: 'semaphore', limit };
+    return { op: 'adopt', name, lockToken: tokenOf(`${this.prefix}-${i - limit}`), newLockToken: token };
+  }
+
   /** The number of the lock that request `i` names. */
   private lockOf(i: number, locks: number): number {
     const { op } = this.kind;
     if (op === 'renew' || op === 'renew many' || (op === 'mostly unknown renew' && i % HIT_EVERY === 0))
       return i % locks;
     if (op === 'mostly unknown release' && i % HIT_EVERY === 1) return i - 1;
-    return op === 'acquire and release' ? i >> 1 : i;
+    return op === 'acquire and release' || op === 'watch and unwatch' ? i >> 1 : i;
   }
 }

@@ -94,6 +94,20 @@ test.each<[string, Partial<Scenario>]>([
     },
   ],
   [
+    'keep-alives come in HTTP batches',
+    {
+      applications: SMALL,
+      flood: { ...FLOOD, transport: 'http', op: 'session.keepalive', connections: 50, frameOps: 1_000 },
+    },
+  ],
+  [
+    'a client sends all acquires of its new sessions at once',
+    {
+      applications: SMALL,
+      flood: { ...FLOOD, op: 'new sessions of 2,000 locks', connections: 4, frameOps: 256, isOpenLoop: true },
+    },
+  ],
+  [
     'renewals in a loop meet a pause of etcd, beside many sessions',
     {
       ...{ seed: 319917937, owners: 2, hasGateways: true, access: 'rates', opsPerMs: 30, othersSpeedup: 1 },

@@ -1,7 +1,21 @@
 /** The kinds of callers that the simulation and the soak test draw. */
 import type { Random } from '../../../../harness/random.ts';
+import { LIMITS } from '../../../../src/platform/limits.ts';
+import { JSON_OPS, SOCKET_OPS } from '../../../../src/protocol/json/fields.ts';
 
+/** With `http`, the ops that fit into a batch travel in one. */
 export type Transport = 'binary' | 'json' | 'http';
+/** With `single`, each op is an HTTP request of its own. */
+export type FloodTransport = Transport | 'single';
+
+const ON_SOCKETS = [...SOCKET_OPS.keys(), 'ping', 'cancel'];
+/** The ops that each transport has, by their names in the JSON protocol or else in the metrics. */
+export const OPS_OF: Readonly<Record<FloodTransport, readonly string[]>> = {
+  binary: ON_SOCKETS.filter((op) => op !== 'unwatch'),
+  json: ON_SOCKETS,
+  http: [...JSON_OPS.keys()],
+  single: [...JSON_OPS.keys(), 'session.get', 'force', 'job.get', 'job.reset', 'job.skip'],
+};
 
 /** An application that does nothing wrong. */
 export interface ApplicationKind {
@@ -18,33 +32,46 @@ export interface ApplicationKind {
   readonly workRate?: number;
 }
 
-const FLOOD_OPS = [
-  'acquire',
-  'acquire and release',
-  'acquire, finally release',
-  'permit',
-  'wait',
-  'get',
-  'verify',
-  'watch',
-  'force',
-  'session.open',
-  'session.get',
-  'session.keepalive',
-  'renew',
-  'renew many',
-  'mostly unknown renew',
-  'mostly unknown release',
-  'unknown renew',
-  'unknown release',
-  'unknown downgrade',
-  'unknown session.keepalive',
-  'unknown session.end',
-] as const;
+/** Each flood, with the op that it is about. kinds.compute.test.ts checks that no op is missing. */
+const FLOODS = {
+  acquire: 'acquire',
+  'acquire and release': 'release',
+  'acquire, finally release': 'release',
+  permit: 'acquire',
+  wait: 'acquire',
+  'wait and cancel': 'cancel',
+  get: 'get',
+  verify: 'verify',
+  watch: 'watch',
+  'watch and unwatch': 'unwatch',
+  force: 'force',
+  ping: 'ping',
+  'adopt permits of one semaphore': 'adopt',
+  'job.get': 'job.get',
+  'job.reset': 'job.reset',
+  'job.skip': 'job.skip',
+  'session.open': 'session.open',
+  'session.get': 'session.get',
+  'session.keepalive': 'session.keepalive',
+  'session.end': 'session.end',
+  'new sessions of 4 locks': 'acquire',
+  'new sessions of 40 locks': 'acquire',
+  'new sessions of 2,000 locks': 'acquire',
+  renew: 'renew',
+  'renew many': 'renew',
+  'mostly unknown renew': 'renew',
+  'mostly unknown release': 'release',
+  'unknown renew': 'renew',
+  'unknown release': 'release',
+  'unknown downgrade': 'downgrade',
+  'unknown session.keepalive': 'session.keepalive',
+  'unknown session.end': 'session.end',
+} as const;
+const FLOOD_OPS = Object.keys(FLOODS) as (keyof typeof FLOODS)[];
 
 export interface FloodKind {
-  readonly transport: Transport;
-  readonly op: (typeof FLOOD_OPS)[number];
+  readonly transport: FloodTransport;
+  readonly op: keyof typeof FLOODS;
   readonly connections: number;
   readonly frameOps: number;
   /** Whether it sends without waiting for responses. Otherwise each connection has one open frame. */
@@ -73,19 +100,17 @@ export function drawApplication(random: Random, locksMax = 20_000, jobRateMax = 
 
 export function drawFlood(random: Random, connectionsMax = 2_000): FloodKind {
   const op = random.pick(FLOOD_OPS);
-  const transport = random.pick([
-    'binary',
-    'binary',
-    'json',
-    op === 'watch' || op === 'force' ? 'json' : 'http',
-  ] as const);
-  const hasFrames = transport !== 'http' || !(op === 'wait' || op.includes('session'));
+  const transport = random.pick(
+    (['binary', 'json', 'http', 'single'] as const).filter(
+      (one) => OPS_OF[one].includes(FLOODS[op]) && !(one === 'http' && op === 'wait'),
+    ),
+  );
   return {
     transport,
     op,
     connections: drawSize(random, connectionsMax),
-    frameOps: hasFrames ? drawSize(random, 256) : 1,
-    isOpenLoop: transport !== 'http' && random.chance(0.5),
+    frameOps: transport === 'single' ? 1 : drawSize(random, transport === 'http' ? LIMITS.batchOpsMax : 256),
+    isOpenLoop: (transport === 'binary' || transport === 'json') && random.chance(0.5),
     backsOff: random.chance(0.3),
   };
 }

@@ -1,7 +1,7 @@
 /** A caller's connection, and the frames of both WebSocket protocols. */
 import { writeRequest } from '../../../../loadtest/frames/write-request.ts';
 import { codeOfWire } from '../../../../src/platform/errors.ts';
-import { Kind, Mode, Op, SESSION_KEY } from '../../../../src/platform/op.ts';
+import { Kind, KIND_NAMES, Mode, Op, SESSION_KEY } from '../../../../src/platform/op.ts';
 import {
   FINAL_STATUS_MIN,
   RESPONSE_CODE_AT,
@@ -9,19 +9,23 @@ import {
   RESPONSE_STATUS_AT,
 } from '../../../../src/protocol/binary/response.ts';
 import { GrowingBytes } from '../../../../src/protocol/bytes.ts';
-import { SOCKET_OPS } from '../../../../src/protocol/json/fields.ts';
+import { JSON_OPS } from '../../../../src/protocol/json/fields.ts';
 
 /** Has the fields of the JSON protocol, in ASCII. */
 export interface Request {
   readonly op: string;
   readonly name?: string;
   readonly lockToken?: string;
+  readonly newLockToken?: string;
   readonly sessionId?: string;
   readonly ttlMs?: number;
   readonly waitMs?: number;
   readonly mode?: 'semaphore';
   readonly limit?: number;
   readonly reason?: string;
+  /** Of a firing. */
+  readonly key?: string;
+  readonly keepMs?: number;
 }
 
 /** `outcome` is `ok`, an error code, or `closed` if the connection has ended. */
@@ -34,29 +38,32 @@ export type Wire = (calls: readonly Call[]) => void;
 export const tokenOf = (text: string): string => text.padEnd(22, '_');
 
 /** Over HTTP, any other request travels alone. */
-export const fitsBatch = ([{ op, waitMs }]: Call): boolean =>
-  waitMs === undefined && !op.startsWith('session');
+export const fitsBatch = ([{ op, waitMs }]: Call): boolean => waitMs === undefined && JSON_OPS.has(op);
+
+export const kindOf = ({ op }: Pick<Request, 'op'>): number => (KIND_NAMES as readonly string[]).indexOf(op);
 
 const op = new Op();
 const strings = (op.bytes = Buffer.alloc(1_024));
 const out = new GrowingBytes();
 
 function write(request: Request, id: number): void {
-  const { name, lockToken = '', sessionId = '', reason = '' } = request;
+  const { name, lockToken = '', newLockToken = '', sessionId = '', reason = '' } = request;
   op.clear();
   op.id = id;
-  op.kind = SOCKET_OPS.get(request.op)!;
+  op.kind = kindOf(request);
   op.ttlMs = request.ttlMs ?? 0;
   op.waitMs = request.waitMs ?? 0;
   op.mode = Mode[request.mode ?? 'exclusive'];
   op.limit = request.limit ?? 0;
   const key = name ?? String.fromCharCode(SESSION_KEY) + sessionId;
-  strings.write(key + lockToken + sessionId + reason, 'latin1');
+  strings.write(key + lockToken + sessionId + reason + newLockToken, 'latin1');
   op.tokenAt = op.keyLength = key.length;
   op.tokenLength = lockToken.length;
   op.metadataAt = op.sessionAt = key.length + lockToken.length;
   op.sessionLength = op.kind === Kind.acquire ? sessionId.length : 0;
   op.metadataLength = reason.length;
+  op.ownerAt = op.metadataAt;
+  op.ownerLength = newLockToken.length;
   writeRequest(out, op);
 }
 
@@ -73,12 +80,16 @@ export class SocketCalls {
   }
 
   frameOf(calls: readonly Call[]): Uint8Array<ArrayBuffer> {
-    const firstId = this.lastId + 1;
-    for (const [, onResponse] of calls) this.open.set(++this.lastId, onResponse);
+    const ids = calls.map(([{ op }, onResponse]) => {
+      // A cancel has the id of the request before it, and gets no response.
+      if (op === 'cancel') onResponse('ok');
+      else this.open.set(++this.lastId, onResponse);
+      return this.lastId;
+    });
     if (!this.isBinary)
-      return new TextEncoder().encode(JSON.stringify(calls.map(([one], i) => ({ id: firstId + i, ...one }))));
+      return new TextEncoder().encode(JSON.stringify(calls.map(([one], i) => ({ id: ids[i], ...one }))));
     out.reset();
-    calls.forEach(([request], i) => write(request, firstId + i));
+    calls.forEach(([request], i) => write(request, ids[i]));
     return new Uint8Array(out.bytes.subarray(0, out.length));
   }
 
