@@ -61,8 +61,9 @@ export const PENDING_TOKENS_MAX = 10_000;
 /** How many locks of a session are verified at a time, when they may have been forced out. */
 export const VERIFIES_MAX = 100;
 
-/** The service remembers this many of a job's last firings beyond the default keep. */
+/** The service remembers this many of a job's last firings, and of its last skips, beyond the default keep. */
 export const FIRINGS_RETAINED = 100;
+export const SKIPS_RETAINED = 1_000;
 
 // ---- contention
 

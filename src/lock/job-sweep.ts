@@ -1,7 +1,7 @@
 /** Deletes expired firing records, and periodically stores the running time by which they expire. */
 import type { Decision } from './decision.ts';
 import { changeJobs } from './firings.ts';
-import { type Firing, FIRINGS_RETAINED, type JobTable } from './table/job-table.ts';
+import { type Firing, FIRINGS_RETAINED, type JobTable, SKIPS_RETAINED } from './table/job-table.ts';
 
 const SAVE_EVERY_MS = { min: 500, max: 600_000 } as const;
 
@@ -28,15 +28,16 @@ export function sweepJobs(sweeping: Sweeping, hasSpace: () => boolean, spareUnti
   table.dueAtMs = table.shortestKeepMs = Infinity;
   for (const job of table.jobs.values()) {
     const { newestFailure } = job;
-    let kept = 0;
+    const left = { firings: FIRINGS_RETAINED, skips: SKIPS_RETAINED };
     for (let firing = job.newest; firing !== undefined; firing = firing.older) {
       const isOver = firing.fencingToken === 0 && firing.keptUntil <= clockMs;
-      const isRetained = firing.keepMs === 0 && kept < FIRINGS_RETAINED;
+      const kind = firing.isSkipped ? 'skips' : 'firings';
+      const isRetained = firing.keepMs === 0 && left[kind] > 0;
       if (
         (!isOver || isRetained) &&
         !(firing.endedAt <= spareUntil && isSpare(firing, clockMs, newestFailure))
       ) {
-        kept++;
+        left[kind]--;
         if (!isOver && firing.fencingToken === 0) table.expects(firing);
       } else if (hasSpace()) changeJobs(sweeping, { kind: 'dropped', jobKey: job.key, key: firing.key });
       else {

@@ -24,6 +24,24 @@ test('a success is remembered for 24 hours, and while it is among the last 100',
   expect(await holdfast.once('weekly', 'first', {}, never)).toEqual({ ran: false });
 });
 
+test('a skip dismisses the standbys, lets a running attempt end, and outlasts 100 other firings', async () => {
+  const service = start();
+  const holdfast = service.client();
+  const work = Promise.withResolvers<void>();
+  const running = holdfast.once('report', 'monday', {}, () => work.promise);
+  const standby = service.client().once('report', 'monday', {}, never);
+  await vi.advanceTimersByTimeAsync(1);
+  await service.skip('report', 'monday');
+  await service.skip('report', 'holiday');
+  expect(await standby).toEqual({ ran: false });
+  work.reject(new Error('failed'));
+  await expect(running).rejects.toThrow('failed');
+  for (let i = 0; i < 100; i++) await holdfast.once('report', String(i), {}, () => {});
+  await vi.advanceTimersByTimeAsync(86_400_000);
+  for (const key of ['monday', 'holiday', '0'])
+    expect(await holdfast.once('report', key, {}, never)).toEqual({ ran: false });
+});
+
 type Reaction = (signal: AbortSignal) => unknown;
 const reactions: [what: string, react: Reaction][] = [
   ['ignores its signal', () => {}],

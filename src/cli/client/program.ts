@@ -295,7 +295,7 @@ function addJobs(program: Command): void {
   )
     .option(
       '--keep <duration>',
-      'how long to remember it (default: 24h, and the last 100 firings)',
+      'how long to remember it (default: 24h, and the last 1,000 skips)',
       duration(TTL_MS_MIN, TTL_MS_MAX),
     )
     .action((name: string, key: string, flags: SkipFlags) =>

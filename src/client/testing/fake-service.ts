@@ -105,6 +105,17 @@ export class FakeService implements AsyncDisposable {
   }
 
   /**
+   * Marks a firing as succeeded, as `holdfast jobs skip` does. When the promise resolves, its standbys have been
+   * told. An attempt that is running is not stopped.
+   */
+  async skip(name: string, key: string): Promise<void> {
+    const lock = this.#service.lock(textOf('the name of a job', name, NAME_CHARACTERS_MAX));
+    this.#scheduler.flush();
+    this.#service.skip(lock, textOf('the key of a firing', key, NAME_CHARACTERS_MAX));
+    await this.#settle();
+  }
+
+  /**
    * Cuts one client off from the service, or all of them. Calls get no response and fail after their
    * `timeoutMs`; locks are not renewed and are lost at their deadlines.
    */

@@ -226,6 +226,12 @@ export class MemoryService {
 
   // ---- firings
 
+  skip(lock: MemoryLock, key: string): void {
+    lock.firings.skip(key, this.#clock.now());
+    this.#dismissWaiters(lock);
+    this.#serveQueue(lock);
+  }
+
   #hasSucceeded({ firings }: MemoryLock, { params }: MemoryRequest): boolean {
     return firings.hasSucceeded(params.firing, this.#clock.now());
   }

@@ -169,7 +169,7 @@ function consequenceOf({ action, shown }: Change): string {
   if (action === 'skip') {
     const mayRun = outcome === undefined || outcome === 'running';
     return (
-      "It will count as succeeded, so no client will start it while its record lasts: for 24 hours, and then while it is among the job's last 100 and there is room." +
+      "It will count as succeeded, so no client will start it while its record lasts: for 24 hours, and then while it is among the job's last 1,000 skips and there is room." +
       (mayRun ? ' An attempt that is running is not stopped.' : '')
     );
   }

@@ -23,6 +23,8 @@ export type FiringOutcome = (typeof FIRING_OUTCOMES)[number];
 export const KEEP_MS_DEFAULT = 86_400_000;
 /** Without a `keepMs`, this many of a job's newest records also stay after that, while there is room. */
 export const FIRINGS_RETAINED = 100;
+/** Skips are counted apart, because a skipped firing may still be ahead when hundreds of others have run. */
+export const SKIPS_RETAINED = 1_000;
 
 /** Approximate memory of a job and of a record, without their strings. */
 const JOB_HEAP_BYTES = 224;
