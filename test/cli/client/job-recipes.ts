@@ -1,7 +1,8 @@
-/** Runs the command lines of examples/jobs for cron and systemd, with a `date` that shows a given time. */
+/** Runs the command lines of examples/jobs for cron, systemd and Kubernetes. Their `date` shows a given time. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { parse } from 'yaml';
 import { ROOT } from '../../../harness/servers/holdfast.ts';
 import { useServer } from '../../client/live/server.ts';
 import { useWorkspaces } from './workspace.ts';
@@ -64,6 +65,20 @@ describe.skipIf(process.platform !== 'linux').concurrent('the recipes for schedu
       expect(await keysOf(SYSTEMD, zone, times)).toEqual(['2027-03-27', '2027-03-27', '2027-03-28']);
     },
   );
+
+  it("a CronJob's second pod does not repeat the firing, and its next Job runs", async () => {
+    const [{ command, env }] = parse(example('cronjob.yaml')).spec.jobTemplate.spec.template.spec.containers;
+    const [{ name, valueFrom }] = env;
+    expect(valueFrom.fieldRef.fieldPath).toBe("metadata.labels['batch.kubernetes.io/job-name']");
+    const workspace = newWorkspace();
+    workspace.script('backup.sh', 'echo "$POD" >> ran');
+    const pods = { first: 'nightly-30000000', doubled: 'nightly-30000000', next: 'nightly-30001440' };
+    for (const [POD, job] of Object.entries(pods)) {
+      const [program, ...args] = command.map((word: string) => word.replace(`$(${name})`, job));
+      await workspace.start(program, args, { POD }).exited;
+    }
+    expect(workspace.read('ran')).toBe('first\nnext\n');
+  });
 
   it('the guide prints the crontab as it is', () => {
     expect(readFileSync(join(ROOT, 'docs/guides/recipes.md'), 'utf8')).toContain(example('crontab'));
