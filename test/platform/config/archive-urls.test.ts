@@ -1,18 +1,52 @@
 import * as fc from 'fast-check';
-import { expect, it } from 'vitest';
+import { Client } from 'pg';
+import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { ConfigError } from '../../../src/platform/config/error.ts';
 import { checkPostgresFlag, checkPostgresUrl } from '../../../src/platform/config/urls/postgres-url.ts';
 import { parseS3Location } from '../../../src/platform/config/urls/s3-url.ts';
 
+beforeEach(() => void vi.stubEnv('PGSSLMODE', undefined));
+afterEach(() => void vi.unstubAllEnvs());
+
 it('accepts a PostgreSQL URL unchanged', () => {
-  for (const url of ['postgres://u:p@db:5432/audit', 'postgresql://db/audit?sslmode=require'])
+  for (const url of ['postgres://u:p@localhost:5432/audit', 'postgresql://db/audit?sslmode=require'])
     expect(checkPostgresUrl(url, '--postgres')).toBe(url);
 });
 
 it('rejects a password in the flag, where other users can see it', () => {
-  for (const url of ['postgres://u:sesame@db/audit', 'postgres://u@db/audit?password=sesame'])
+  for (const url of ['postgres://u:sesame@localhost/audit', 'postgres://u@localhost/audit?password=sesame'])
     expect(() => checkPostgresFlag(url)).toThrow(/^(?!.*sesame).*Set HOLDFAST_POSTGRES/);
-  expect(checkPostgresFlag('postgres://u@db/audit')).toBe('postgres://u@db/audit');
+  expect(checkPostgresFlag('postgres://u@localhost/audit')).toBe('postgres://u@localhost/audit');
+});
+
+it('rejects a URL for another machine without an sslmode, and names both choices', () => {
+  expect(() => checkPostgresUrl('postgres://u:sesame@db/audit', '--postgres')).toThrow(
+    /^(?!.*sesame).*sslmode=verify-full.*sslmode=disable/,
+  );
+  expect(() => checkPostgresFlag('postgres://u@db/audit')).toThrow('needs an sslmode');
+});
+
+it('rejects exactly the URLs with which pg would use no TLS to another machine, unasked', async () => {
+  const host = fc.constantFrom('db', 'localhost.example', '127.0.0.1', 'localhost', '[::1]', '%2Fsockets');
+  const parameter = fc.constantFrom(
+    ...['', 'disable', 'allow', 'verify-full', 'no-verify'].map((mode) => `sslmode=${mode}`),
+    ...['', 'db', 'localhost', '/sockets'].map((name) => `host=${name}`),
+    'SSLMODE=verify-full',
+  );
+  const variable = fc.constantFrom(undefined, '', 'allow', 'disable', 'require');
+  const property = fc.property(host, fc.array(parameter, { maxLength: 3 }), variable, (name, query, mode) => {
+    vi.stubEnv('PGSSLMODE', mode);
+    const url = `postgres://u@${name}/audit?${query.join('&')}`;
+    // A client connects only when it is told to.
+    const client = new Client({ connectionString: url });
+    const isLocal = ['127.0.0.1', 'localhost', '::1', '/sockets'].includes(client.host);
+    const isAsked =
+      mode === 'disable' || query.findLast((one) => one.startsWith('sslmode')) === 'sslmode=disable';
+    const check = (): string => checkPostgresUrl(url, '--postgres');
+    if (client.ssl || isLocal || isAsked) expect(check()).toBe(url);
+    else expect(check).toThrow('needs an sslmode');
+  });
+  await fc.assert(property, { numRuns: 500 });
 });
 
 it('rejects other addresses, and never shows a password', async () => {
