@@ -1,6 +1,7 @@
 /** Measures how far the audit trail is behind when a run's load has ended. */
 import { setTimeout as pause } from 'node:timers/promises';
 import { AUDIT_TOPIC } from '../../src/audit/kafka/event-batch.ts';
+import { BROKERS_DEFAULTS } from '../../src/audit/kafka/topics.ts';
 import type { Cluster } from '../../harness/servers/cluster.ts';
 import { TestKafka } from '../../harness/servers/kafka.ts';
 import { sum } from '../../loadtest/results/statistics.ts';
@@ -8,7 +9,7 @@ import { valuesOf } from './scrape.ts';
 import { getWhenReady, type Target } from './security.ts';
 import type { RunningSystem } from './system.ts';
 
-const PARTITIONS = 6;
+const PARTITIONS = BROKERS_DEFAULTS.partitions;
 const LATEST_OFFSET = -1n;
 /** A topic that lacks events after this time fails the run. */
 const PATIENCE_MS = 60_000;
@@ -18,9 +19,7 @@ const EVENTS = ['acquire', 'release'].map((op) => `{op="${op}",code="ok"}`);
 
 /** Starts a broker that has the audit topic. */
 export async function startKafka(cluster: Cluster): Promise<TestKafka> {
-  const kafka = cluster.stopLater(await TestKafka.start());
-  await kafka.administer((admin) => admin.createTopics({ topics: [AUDIT_TOPIC], partitions: PARTITIONS }));
-  return kafka;
+  return cluster.stopLater(await TestKafka.start());
 }
 
 /** Call before the load. The returned function measures the lag after it, if the system has an audit trail. */

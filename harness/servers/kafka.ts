@@ -54,12 +54,33 @@ export class TestKafka {
     this.secureAddress = `127.0.0.1:${securePort}`;
   }
 
+  /** One broker with Holdfast's topics, as `holdfast up` starts it. */
   static async start(options: KafkaOptions = {}): Promise<TestKafka> {
+    const broker = await TestKafka.startEmpty(options);
+    await broker.server.createTopics().catch(async (error: unknown) => {
+      await broker.stop();
+      throw error;
+    });
+    return broker;
+  }
+
+  /** One broker without topics. */
+  static async startEmpty(options: KafkaOptions = {}): Promise<TestKafka> {
     return (await TestKafka.startCluster(1, options))[0];
   }
 
-  /** Every broker is also a controller. */
-  static async startCluster(count: number, { lines = [], ...options }: KafkaOptions): Promise<TestKafka[]> {
+  /** The cluster has no topics. */
+  static async startCluster(count: number, options: KafkaOptions): Promise<TestKafka[]> {
+    const brokers = await TestKafka.prepareCluster(count, options);
+    const starts = await Promise.allSettled(brokers.map((broker) => broker.restart()));
+    const failed = starts.find((start) => start.status === 'rejected');
+    if (failed === undefined) return brokers;
+    await Promise.all(brokers.map((broker) => broker.stop()));
+    throw failed.reason;
+  }
+
+  /** Returns brokers that `restart` starts. Each is also a controller, so none responds before a majority runs. */
+  static async prepareCluster(count: number, { lines = [], ...options }: KafkaOptions): Promise<TestKafka[]> {
     const controllers = await freePorts(count);
     const voters = controllers.map((port, i) => `${i + 1}@127.0.0.1:${port}`);
     const common = [
@@ -67,16 +88,11 @@ export class TestKafka {
       `offsets.topic.replication.factor=${count}`,
       ...lines,
     ];
-    const brokers = await Promise.all(
+    return Promise.all(
       controllers.map((port, i) =>
         TestKafka.prepare(port, { ...options, lines: [`node.id=${i + 1}`, ...common] }),
       ),
     );
-    const starts = await Promise.allSettled(brokers.map((broker) => broker.restart()));
-    const failed = starts.find((start) => start.status === 'rejected');
-    if (failed === undefined) return brokers;
-    await Promise.all(brokers.map((broker) => broker.stop()));
-    throw failed.reason;
   }
 
   private static async prepare(controller: number, { secure, lines = [] }: KafkaOptions): Promise<TestKafka> {

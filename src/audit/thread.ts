@@ -19,7 +19,7 @@ import { yieldToOtherThreads } from './priority.ts';
 import { OpenShards } from './open-shards.ts';
 import type { EventSender } from './kafka/event-batch.ts';
 import { Publisher, type PublisherDependencies } from './kafka/publisher.ts';
-import { type RejectionCode, Rejections, REJECTIONS_TOPIC } from './kafka/rejections.ts';
+import { type RejectionCode, Rejections } from './kafka/rejections.ts';
 import { AuditUnavailable, type Found, type Query } from './query.ts';
 import { type Report, Stage, type StageName, type StageUpdate } from './stage.ts';
 import { Trimmer } from './trimmer.ts';
@@ -178,11 +178,11 @@ async function openKafka(
     prober: new KafkaProber(settings),
     openSender: () => new KafkaProducer(settings, LIMITS.kafkaSendMs, stages.events.report),
   });
-  const lossy = new KafkaProducer(settings);
   const stage = stageOf('refusals');
+  const lossy = new KafkaProducer(settings, LIMITS.kafkaSendMs, stage.report);
   stage.reset();
   const rejections = new Rejections(randomUUID(), (key, value) =>
-    lossy.sendMessages([{ topic: REJECTIONS_TOPIC, key, value }]).then(
+    lossy.sendRejections(key, value).then(
       () => stage.succeeded('send'),
       (error: unknown) => stage.failed('send', 'counts of rejected requests could not be sent', error),
     ),

@@ -91,7 +91,8 @@ export async function readTopic<Value>(
   await untilDone(reader.stage, run, async (onProgress) => {
     while (!run.stop.aborted) {
       const connection = await findBroker(kafka);
-      await ensureTopic(connection, reader.topic, run.report).catch((error: unknown) => {
+      const request = { settings: kafka, connection, topic: reader.topic, report: run.report };
+      await ensureTopic(request).catch((error: unknown) => {
         throw explained(error, reader);
       });
       const consumer = reader.newConsumer({

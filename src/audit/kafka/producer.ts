@@ -17,7 +17,8 @@ import { explained, isTemporary, isTooLarge, noResponseWithin } from './errors.t
 import { AUDIT_TOPIC, type EventBatch, type EventSender, TopicUnavailable } from './event-batch.ts';
 import { type PartitionRecords, type Produce, produceFor } from './produce.ts';
 import { encodeRecordBatch } from './record-batch.ts';
-import { ensureTopic } from './topics.ts';
+import { REJECTIONS_TOPIC } from './rejections.ts';
+import { ensureTopic, TopicPending } from './topics.ts';
 import { HEADS_TOPIC } from '../signed-heads.ts';
 import type { Report } from '../stage.ts';
 
@@ -96,6 +97,18 @@ export class KafkaProducer implements EventSender {
     await this.sendMessages([{ topic: HEADS_TOPIC, key: cluster, value: text }]);
   }
 
+  /** Waits for a new topic: nobody retries this message, so the stage would look stuck until the next one. */
+  async sendRejections(key: string, value: string): Promise<void> {
+    const messages = [{ topic: REJECTIONS_TOPIC, key, value }];
+    try {
+      await this.sendMessages(messages);
+    } catch (error) {
+      if (!(error instanceof TopicPending)) throw error;
+      await error.ended;
+      await this.sendMessages(messages);
+    }
+  }
+
   /** @param texts all for the same topic, which is not the audit topic */
   async sendMessages(texts: StringMessage[]): Promise<void> {
     const messages = texts.map(({ topic, key, value }) => ({
@@ -154,7 +167,9 @@ export class KafkaProducer implements EventSender {
     const session = (this.session ??= await this.beginSession());
     try {
       await withDeadline(this.timeoutMs, noResponseWithin(this.timeoutMs), async (signal) => {
-        if (!session.topics.has(topic)) await ensureTopic(session.connection, topic, this.report);
+        const { settings, report } = this;
+        if (!session.topics.has(topic))
+          await ensureTopic({ settings, connection: session.connection, topic, report });
         session.topics.add(topic);
         signal.throwIfAborted();
         await work(session, signal);

@@ -70,6 +70,7 @@ export async function startLocalArchive(folder: string, say: Say): Promise<Local
         () => database.stop(),
       );
       await Promise.all([broker.start(), database.start()]);
+      await broker.createTopics();
       say(`Kafka ${kafka.version}: ${broker.address}`);
       say(`PostgreSQL ${postgres.version}: ${database.url}`);
       const waiting = 'the audit trail waits until holdfast up is restarted';

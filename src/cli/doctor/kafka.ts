@@ -10,7 +10,7 @@ import { findBroker } from '../../audit/kafka/connection.ts';
 import { causesOf, errorsIn } from '../../audit/kafka/errors.ts';
 import { AUDIT_TOPIC } from '../../audit/kafka/event-batch.ts';
 import { REJECTIONS_TOPIC } from '../../audit/kafka/rejections.ts';
-import { topicLayout } from '../../audit/kafka/topics.ts';
+import { BROKERS_DEFAULTS, RECOMMENDED, type TopicLayout } from '../../audit/kafka/topics.ts';
 import { HEADS_TOPIC } from '../../audit/signed-heads.ts';
 import type { KafkaSettings } from '../../platform/config/kafka.ts';
 import { all, Check, type Finding } from '../../platform/finding.ts';
@@ -21,6 +21,7 @@ const UNREACHABLE = 'start the broker, or correct --kafka and the --kafka-… se
 const SEE_LOG = "look for the cause in the broker's log";
 const UNKNOWN_TOPIC = 3;
 const TOPIC_AUTHORIZATION_FAILED = 29;
+const INVALID_REPLICATION_FACTOR = 38;
 const NOT_CONTROLLER = 41;
 
 type Metadata = metadataV9.MetadataResponse;
@@ -92,7 +93,7 @@ function checkTopic(
     const { errorCode, partitions, topicAuthorizedOperations } = metadata.topics.find(
       (one) => one.name === name,
     )!;
-    if (errorCode === UNKNOWN_TOPIC) return checkCreation(check, connection, metadata, name);
+    if (errorCode === UNKNOWN_TOPIC) return checkCreation(check, connection, name);
     if (errorCode !== 0 && errorCode !== TOPIC_AUTHORIZATION_FAILED)
       return check.fail(`the broker responds with error code ${errorCode}`, SEE_LOG);
     const allows = (permission: Permission): boolean =>
@@ -113,8 +114,9 @@ function checkTopic(
         `partition ${stuck.partitionIndex} has too few replicas in sync`,
         'start the missing brokers',
       );
-    const lacksReplicas = partitions.some(({ replicaNodes }) => replicaNodes.length < replicasMin);
-    const problem = checkConfigs(check, name, configs, lacksReplicas);
+    const replicas = Math.min(...partitions.map(({ replicaNodes }) => replicaNodes.length));
+    const problem =
+      checkConfigs(check, name, configs, replicas < replicasMin) ?? checkReplicas(check, replicas, metadata);
     return problem ?? check.ok(`${needs.join(' and ')} allowed; partitions: ${partitions.length}`);
   });
 }
@@ -140,27 +142,41 @@ function checkConfigs(
   );
 }
 
-/** Checks whether the first use would create a missing topic. */
-async function checkCreation(
-  check: Check,
-  connection: Connection,
-  { brokers }: Metadata,
-  name: string,
-): Promise<Finding> {
-  const { partitions: numPartitions, replicas, configs } = topicLayout(brokers.length);
-  const topic = { name, numPartitions, replicationFactor: replicas, assignments: [], configs };
-  const validated = await responseOf(
-    createTopicsV7.api.async(connection, [topic], LIMITS.kafkaTimeoutMs, true),
+function checkReplicas(check: Check, replicas: number, { brokers }: Metadata): Finding | undefined {
+  if (replicas >= Math.min(RECOMMENDED.replicas, brokers.length)) return undefined;
+  return check.warn(
+    `has fewer replicas (${replicas}) than the brokers allow, so losing a broker stalls or loses messages`,
+    'add replicas with kafka-reassign-partitions.sh, and with three set min.insync.replicas=2',
   );
-  const [{ errorCode, errorMessage }] = validated.topics;
+}
+
+/** Checks whether the first use would create a missing topic. */
+async function checkCreation(check: Check, connection: Connection, name: string): Promise<Finding> {
+  const recommended = await validateTopic(connection, name, RECOMMENDED);
+  const isSmall = recommended.errorCode === INVALID_REPLICATION_FACTOR;
+  const { errorCode, errorMessage, replicationFactor } = isSmall
+    ? await validateTopic(connection, name, BROKERS_DEFAULTS)
+    : recommended;
   if (errorCode === TOPIC_AUTHORIZATION_FAILED)
     return check.fail('does not exist, and the permission Create is missing', 'create the topic');
   // With ZooKeeper, only the controller validates a topic.
   if (errorCode === 0 || errorCode === NOT_CONTROLLER)
     return check.ok(
-      `does not exist yet; the first use creates it; replicas: ${replicas > 0 ? replicas : "the brokers' default"}`,
+      isSmall
+        ? `does not exist yet; unless more brokers register, the first use creates it after a minute; replicas: ${replicationFactor}`
+        : `does not exist yet; the first use creates it; replicas: ${RECOMMENDED.replicas}`,
     );
   return check.fail(`does not exist, and can't be created: ${errorMessage ?? errorCode}`, 'create the topic');
+}
+
+async function validateTopic(
+  connection: Connection,
+  name: string,
+  { partitions: numPartitions, replicas: replicationFactor, configs }: TopicLayout,
+): Promise<createTopicsV7.CreateTopicsResponse['topics'][number]> {
+  const topic = { name, numPartitions, replicationFactor, assignments: [], configs };
+  const request = createTopicsV7.api.async(connection, [topic], LIMITS.kafkaTimeoutMs, true);
+  return (await responseOf(request)).topics[0];
 }
 
 /** Returns nothing without the permission DescribeConfigs, which Holdfast does not need. */

@@ -123,6 +123,7 @@ describe.skipIf(etcdMissing || kafkaMissing)('the audit trail in Kafka', () => {
     const login = { username: 'holdfast', password: PASSWORD };
     const secure = { ...(await authority.issue()), ...login, clientCert: client.cert };
     [etcd, kafka] = await Promise.all([startTestEtcd(), TestKafka.start({ secure, lines: WITH_ACLS })]);
+    await kafka.administer((admin) => admin.createTopics({ topics: ['holdfast.test'] }));
     const args = ['--kafka', kafka.address, '--audit', 'audit'];
     processes = await Processes.start({ count: 2, etcd: [etcd.endpoints], folder: folder.path, args });
   });

@@ -52,7 +52,7 @@ describe.skipIf(kafkaMissing || postgresMissing)('several sinks', () => {
   beforeAll(async () => {
     folder = await temporaryFolder();
     [kafka, postgres] = await Promise.all([
-      TestKafka.start({ lines: WITH_ACLS }),
+      TestKafka.startEmpty({ lines: WITH_ACLS }),
       startPostgres(folder.path),
     ]);
     client = new Client({ connectionString: postgres.url });

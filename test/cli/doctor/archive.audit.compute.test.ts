@@ -26,7 +26,7 @@ describe.skipIf(kafkaMissing || postgresMissing)(
     beforeAll(async () => {
       folder = await temporaryFolder();
       await Promise.all([
-        TestKafka.start({ lines: WITH_ACLS }).then((started) => (kafka = started)),
+        TestKafka.startEmpty({ lines: WITH_ACLS }).then((started) => (kafka = started)),
         startPostgres(folder.path).then((started) => (postgres = started)),
         startS3(join(folder.path, 's3')).then((started) => (s3 = started)),
       ]);

@@ -4,6 +4,10 @@ import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { Admin } from '@platformatic/kafka';
+import { AUDIT_TOPIC } from '../../../audit/kafka/event-batch.ts';
+import { REJECTIONS_TOPIC } from '../../../audit/kafka/rejections.ts';
+import { BROKERS_DEFAULTS, createTopic } from '../../../audit/kafka/topics.ts';
+import { HEADS_TOPIC } from '../../../audit/signed-heads.ts';
 import { Supervisor, type Launch } from './supervisor.ts';
 
 /** Less JIT compilation and one GC thread shorten the start, and leave CPU time to the other servers. */
@@ -34,6 +38,13 @@ export class KafkaServer extends Supervisor {
       isReady: () => listsTopics(address),
     });
     this.address = address;
+  }
+
+  /** Without its topics, the service would first wait a minute for more brokers. */
+  async createTopics(): Promise<void> {
+    const connection = { clientId: 'holdfast', bootstrapBrokers: [this.address] };
+    for (const topic of [AUDIT_TOPIC, HEADS_TOPIC, REJECTIONS_TOPIC])
+      await createTopic(connection, topic, BROKERS_DEFAULTS);
   }
 }
 
