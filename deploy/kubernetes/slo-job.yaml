@@ -2,7 +2,7 @@
 # It runs beside a service that was installed by docs/operating/kubernetes.md. Set `image`, HOLDFAST_URL and the
 # number of pods, then:
 #
-#   kubectl --namespace holdfast create secret generic holdfast-slo --from-literal api-key="$KEY" --from-literal start-at=$(($(date +%s) + 120))
+#   kubectl --namespace holdfast create secret generic holdfast-slo --from-literal api-key="$KEY" --from-file ca.crt=holdfast.crt --from-literal start-at=$(($(date +%s) + 120))
 #   kubectl --namespace holdfast apply -f deploy/kubernetes/slo-job.yaml
 #   # when all pods have ended:
 #   kubectl --namespace holdfast logs -l job-name=holdfast-slo --tail=-1 > pods.log
@@ -50,13 +50,13 @@ spec:
           image: holdfast
           args: [slo, --only=steady, --drivers=3, '--start-at=$(START_AT)', --json=-]
           env:
-            - { name: HOLDFAST_URL, value: 'http://holdfast:7420' }
+            - { name: HOLDFAST_URL, value: 'https://holdfast:7420' }
             - name: HOLDFAST_API_KEY
               valueFrom: { secretKeyRef: { name: holdfast-slo, key: api-key } }
             - name: START_AT
               valueFrom: { secretKeyRef: { name: holdfast-slo, key: start-at } }
-            # For https with a private authority, add ca.crt to the secret, and:
-            # - { name: NODE_EXTRA_CA_CERTS, value: /etc/holdfast/ca.crt }
+            # Remove this if a public authority has signed the certificate.
+            - { name: NODE_EXTRA_CA_CERTS, value: /etc/holdfast/ca.crt }
           resources:
             # No CPU limit, because a throttled driver sends late.
             requests: { cpu: '1', memory: 512Mi }

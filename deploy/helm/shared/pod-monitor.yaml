@@ -3,7 +3,6 @@
 #   kubectl --namespace holdfast create secret generic holdfast-metrics --from-literal key=hf_…
 # The network policy admits Prometheus only from a namespace with this label:
 #   kubectl label namespace monitoring holdfast-clients=true
-# With the component tls, add `scheme: https` and a `tlsConfig` to the endpoint.
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
@@ -17,5 +16,10 @@ spec:
   podMetricsEndpoints:
     - port: http
       interval: 10s
+      scheme: https
+      # For the self-signed certificate of docs/operating/kubernetes.md. With another, give its name and its CA.
+      tlsConfig:
+        serverName: holdfast
+        ca: { secret: { name: holdfast-tls, key: tls.crt } }
       authorization:
         credentials: { name: holdfast-metrics, key: key }

@@ -18,6 +18,7 @@ It is no hook, because `helm install --wait` runs those only after the servers a
 {{- $values := pick .Values "nodeSelector" "tolerations" "priorityClassName" "podLabels" "podAnnotations" "extraEnv" "extraVolumes" "extraVolumeMounts" -}}
 {{- $_ = set $values "resources" (dict "requests" (dict "cpu" "100m" "memory" "128Mi") "limits" (dict "memory" "512Mi")) -}}
 {{- include "holdfast.finishPod" (list . $template $values) -}}
+{{- $labels := dict "app.kubernetes.io/name" "holdfast-init" -}}
 {{- $metadata := include "holdfast.metadata" (list . $name dict) -}}
 {{- if not (include "holdfast.serviceAccount" .) }}
 apiVersion: v1
@@ -44,7 +45,7 @@ subjects:
 {{- /* A Job's pod can't be changed, so another pod needs another name. */}}
 apiVersion: batch/v1
 kind: Job
-metadata: {{- include "holdfast.metadata" (list . (printf "%s-%s" $name (toJson $template | sha256sum | trunc 8)) dict) | nindent 2 }}
+metadata: {{- include "holdfast.metadata" (list . (printf "%s-%s" $name (toJson $template | sha256sum | trunc 8)) $labels) | nindent 2 }}
 spec:
   template: {{- toYaml $template | nindent 4 }}
 {{- end }}

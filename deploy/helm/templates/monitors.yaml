@@ -5,7 +5,8 @@
 {{- $endpoint := first $monitor.spec.podMetricsEndpoints -}}
 {{- $_ := merge $monitor.metadata.labels $values.labels -}}
 {{- $_ = set $endpoint.authorization.credentials "name" $values.existingSecret -}}
-{{- if .Values.tls.enabled }}{{ $_ = merge $endpoint (dict "scheme" "https" "tlsConfig" $values.tlsConfig) }}{{ end -}}
+{{- $_ = set $endpoint "tlsConfig" $values.tlsConfig -}}
+{{- if not .Values.tls.enabled }}{{ $_ = unset (unset $endpoint "scheme") "tlsConfig" }}{{ end -}}
 {{ toYaml $monitor }}
 
 {{- if (.Values.gateways).enabled }}

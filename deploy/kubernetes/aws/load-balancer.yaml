@@ -11,7 +11,8 @@ metadata:
     service.beta.kubernetes.io/aws-load-balancer-scheme: internal
     # Route directly to the pods.
     service.beta.kubernetes.io/aws-load-balancer-nlb-target-type: ip
-    service.beta.kubernetes.io/aws-load-balancer-healthcheck-protocol: http
+    # If Holdfast runs without TLS, use http.
+    service.beta.kubernetes.io/aws-load-balancer-healthcheck-protocol: https
     service.beta.kubernetes.io/aws-load-balancer-healthcheck-path: /readyz
     service.beta.kubernetes.io/aws-load-balancer-healthcheck-interval: '5'
     service.beta.kubernetes.io/aws-load-balancer-healthcheck-timeout: '2'

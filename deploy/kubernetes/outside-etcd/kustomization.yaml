@@ -8,4 +8,5 @@ configMapGenerator:
     files: [shards.yaml]
 images:
   - { name: holdfast, newName: registry.example/holdfast, newTag: 0.13.0 }
-# components: [../aws, ../tls, ../scale-by-rate]
+# You can add ../aws and ../scale-by-rate.
+components: [../tls]

@@ -1,5 +1,4 @@
-# Holdfast, and two etcd clusters of three members for its locks. This etcd has no TLS: for production, use the
-# Helm chart or ../outside-etcd.
+# Holdfast, and two etcd clusters of three members for its locks.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: holdfast
@@ -9,5 +8,6 @@ configMapGenerator:
     files: [shards.yaml]
 images:
   - { name: holdfast, newName: registry.example/holdfast, newTag: 0.13.0 }
-  - { name: gcr.io/etcd-development/etcd, newTag: v3.6.16 }
-# components: [../aws, ../tls, ../scale-by-rate]
+  - { name: gcr.io/etcd-development/etcd, newTag: v3.6.18 }
+# You can add ../aws and ../scale-by-rate.
+components: [../tls, ../etcd-tls]

@@ -175,23 +175,42 @@ describe.skipIf(programs === undefined)('the chart', () => {
   it('has the defaults of deploy/kubernetes/with-etcd, also when it is packaged', async () => {
     await shell('helm package deploy/helm');
     const chart = await render(
-      [],
+      ['{ tls: { enabled: true }, etcd: { tls: { enabled: true } } }'],
       'holdfast',
       `holdfast-${parse(read('deploy/helm/Chart.yaml')).version}.tgz`,
     );
-    const ignored = ['metadata', 'app.kubernetes.io/instance', 'imagePullPolicy', 'configMap'];
+    const ignored = [
+      'metadata',
+      'app.kubernetes.io/instance',
+      'imagePullPolicy',
+      'configMap',
+      'holdfast-etcd-scheme',
+    ];
+    const unordered = ['env', 'volumes', 'volumeMounts'];
     const comparable = (manifests: readonly any[]): object => {
       const specs = manifests.map(({ kind, metadata, spec, data }) => [
         kind === 'ConfigMap' ? kind : `${kind} ${metadata.name}`,
         kind === 'Service' ? { type: 'ClusterIP', ...spec } : (spec ?? parse(data['shards.yaml'])),
       ]);
-      const text = JSON.stringify(Object.fromEntries(specs), (key, value) =>
-        ignored.includes(key) ? undefined : value,
-      );
-      return JSON.parse(text.replaceAll('holdfast-etcd', 'etcd').replaceAll(',"matchLabels":{}', ''));
+      const text = JSON.stringify(Object.fromEntries(specs), (key, value) => {
+        if (ignored.includes(key)) return undefined;
+        return unordered.includes(key) ? Object.groupBy(value, ({ name }: any) => name) : value;
+      });
+      return JSON.parse(text.replaceAll('holdfast-etcd-s', 'etcd-s').replaceAll(',"matchLabels":{}', ''));
     };
     const kustomized = await manifestsFrom('kubectl kustomize deploy/kubernetes/with-etcd');
     expect(comparable(chart)).toEqual(comparable(kustomized));
+  });
+
+  it("scrapes the servers with the values' TLS settings, or without TLS", async () => {
+    const endpointWith = async (enabled: boolean): Promise<object> => {
+      const monitors = { enabled: true, tlsConfig: { serverName: 'locks.example' } };
+      const manifests = await render([JSON.stringify({ tls: { enabled }, monitoring: { monitors } })]);
+      const [{ scheme, tlsConfig }] = find(manifests, 'PodMonitor', 'holdfast').spec.podMetricsEndpoints;
+      return { scheme, tlsConfig };
+    };
+    expect(await endpointWith(true)).toEqual({ scheme: 'https', tlsConfig: { serverName: 'locks.example' } });
+    expect(await endpointWith(false)).toEqual({});
   });
 
   it('renders nothing until both kinds of TLS are chosen', async () => {
@@ -611,10 +630,34 @@ describe.skipIf(programs === undefined || etcdMissing)('a real kube-apiserver', 
   });
 
   it('has a Job that creates one cluster, whatever is installed, corrected, synced or rolled back', () =>
-    rehearseInitJobs(shell, server!, dirname(write('', 'init/log')), valueFlags([PLAIN])));
+    rehearseInitJobs(
+      shell,
+      server!,
+      dirname(write('', 'init/log')),
+      valueFlags([PLAIN]),
+      blocksOf('Operate', 'sh')[0],
+    ));
 
   it('accepts the kustomize variant', async () => {
     await shell(`helm uninstall holdfast --namespace holdfast\n${blocksOf('Kustomize', 'sh').join('')}`);
     expect(namesOf(await stored('statefulsets'))).toEqual(expect.arrayContaining(['etcd-s0', 'etcd-s1']));
+    const names = await shell(`${/`(NAMES=[^`]+)`/.exec(PAGE)![1]}; echo -n $NAMES`);
+    const { data } = (await stored('configmaps')).find(({ metadata }) => metadata.name.startsWith('shards-'));
+    expect(names.split(',').map((name) => `${name.replace('DNS:', 'https://')}:2379`)).toEqual(
+      parse(data['shards.yaml']).shards.flatMap(({ endpoints }: any) => endpoints),
+    );
+  });
+
+  it("rejects turning on TLS for kustomize's running etcd", async () => {
+    await shell(`cp -rL deploy/kubernetes plain
+      sed -i 's|, ../etcd-tls||' plain/with-etcd/kustomization.yaml
+      kubectl --namespace holdfast delete statefulset etcd-s0 etcd-s1
+      kubectl apply -k plain/with-etcd`);
+    await expect(shell(blocksOf('Kustomize', 'sh').join(''))).rejects.toMatchObject({
+      stderr: expect.stringMatching(/StatefulSet.* "etcd-s0" is invalid/),
+    });
+    expect(JSON.stringify(find(await stored('statefulsets'), 'StatefulSet', 'etcd-s0').spec)).not.toContain(
+      'https',
+    );
   });
 });

@@ -15,33 +15,41 @@ async function useEmptyEtcd(folder: string): Promise<void> {
   writeFileSync(join(folder, 'shards.yaml'), JSON.stringify({ shards }));
 }
 
+/** One turn of the loop of the Job whose image has this tag. `k` runs kubectl. */
+async function runJobOnce(
+  k: (words: string) => Promise<string>,
+  server: ApiServer,
+  folder: string,
+  tag: string,
+): Promise<Ran> {
+  const jobs: any[] = JSON.parse(await k('get jobs --output json')).items;
+  const { serviceAccountName, automountServiceAccountToken, containers } = jobs
+    .map(({ spec }) => spec.template.spec)
+    .find((pod) => pod.containers[0].image.endsWith(`:${tag}`));
+  expect(automountServiceAccountToken).toBe(true);
+  writeFileSync(join(folder, 'token'), await k(`create token ${serviceAccountName}`));
+  const words = /until holdfast ([^;]+)/.exec(containers[0].command.at(-1))![1].split(' ');
+  return holdfast([...words, '--service-account', folder], folder, {
+    HOLDFAST_SHARDS: 'shards.yaml',
+    KUBERNETES_SERVICE_HOST: '127.0.0.1',
+    KUBERNETES_SERVICE_PORT: String(server.port),
+  });
+}
+
+/** @param startOver the guide's commands */
 export async function rehearseInitJobs(
   shell: (commands: string) => Promise<string>,
   server: ApiServer,
   folder: string,
   values: string,
+  startOver: string,
 ): Promise<void> {
   const k = (words: string): Promise<string> => shell(`kubectl --namespace init ${words}`);
   const helm = (words: string): Promise<string> => shell(`helm --namespace init ${words}`);
   const chart = `holdfast deploy/helm ${values}`;
   const recorded = (): Promise<string> =>
     k('get configmap holdfast-cluster --ignore-not-found --output jsonpath={.data.clusterId}');
-
-  /** One turn of the Job's loop. */
-  async function runJob(tag: string): Promise<Ran> {
-    const jobs: any[] = JSON.parse(await k('get jobs --output json')).items;
-    const { serviceAccountName, automountServiceAccountToken, containers } = jobs
-      .map(({ spec }) => spec.template.spec)
-      .find((pod) => pod.containers[0].image.endsWith(`:${tag}`));
-    expect(automountServiceAccountToken).toBe(true);
-    writeFileSync(join(folder, 'token'), await k(`create token ${serviceAccountName}`));
-    const words = /until holdfast ([^;]+)/.exec(containers[0].command.at(-1))![1].split(' ');
-    return holdfast([...words, '--service-account', folder], folder, {
-      HOLDFAST_SHARDS: 'shards.yaml',
-      KUBERNETES_SERVICE_HOST: '127.0.0.1',
-      KUBERNETES_SERVICE_PORT: String(server.port),
-    });
-  }
+  const runJob = (tag: string): Promise<Ran> => runJobOnce(k, server, folder, tag);
 
   cpSync(server.certificate, join(folder, 'ca.crt'));
   writeFileSync(join(folder, 'namespace'), 'init');
@@ -51,13 +59,29 @@ export async function rehearseInitJobs(
   await helm(`install ${chart} --create-namespace --set image.tag=wrong`);
   await helm(`upgrade ${chart} --set image.tag=right`);
   const created = await runJob('right');
-  const id = await recorded();
-  expect(created).toMatchObject({ code: 0, stdout: `the shards have cluster ${id}\n` });
+  const first = await recorded();
+  expect(created).toMatchObject({ code: 0, stdout: `the shards have cluster ${first}\n` });
 
-  // An existing cluster without a record, as from an older chart, gets one.
+  // An existing cluster without a record, as from an older chart, gets one with its next upgrade.
   await k('delete configmap holdfast-cluster');
-  expect(await runJob('right')).toMatchObject({ code: 0 });
-  expect(await recorded()).toBe(id);
+  await helm(`upgrade ${chart} --set image.tag=next`);
+  expect(await runJob('next')).toMatchObject({ code: 0 });
+  expect(await recorded()).toBe(first);
+
+  // Starting over makes a new Job, because a finished one never runs again. It records the new cluster.
+  await useEmptyEtcd(folder);
+  const jobUid = (): Promise<string> => k('get jobs --output jsonpath={.items[*].metadata.uid}');
+  const finished = await jobUid();
+  await shell(
+    startOver
+      .replaceAll('--namespace holdfast', '--namespace init')
+      .replace('--values my-values.yaml', `${values} --set image.tag=next`),
+  );
+  expect(await jobUid()).not.toContain(finished);
+  const restarted = await runJob('next');
+  const id = await recorded();
+  expect(restarted).toMatchObject({ code: 0, stdout: `the shards have cluster ${id}\n` });
+  expect(id).not.toBe(first);
 
   // etcd loses its disk. Neither a rollback to revision 1 nor a sync creates a cluster.
   await useEmptyEtcd(folder);

@@ -6,13 +6,14 @@ import { parse } from 'yaml';
 import { readSettings } from '../../../src/platform/config/settings.ts';
 import { readShardsFile } from '../../../src/platform/config/shards.ts';
 import { ROOT, temporaryFolder } from '../../../harness/servers/holdfast.ts';
+import { selfSigned } from '../../../harness/servers/self-signed.ts';
 import { type Kustomize, provideKustomize } from './kustomize.ts';
 import { environmentOf, find, matches, podsAdmittedBy, podsOf } from './manifests.ts';
 import { provideSchemas, type Validate } from './schemas.ts';
 import { STOP_SECONDS_MAX } from './stop-time.ts';
 
 /** The secrets that users create themselves, as docs/operating/kubernetes.md describes. */
-const SECRETS = ['holdfast', 'holdfast-tls'];
+const SECRETS = ['holdfast', 'holdfast-tls', 'holdfast-etcd-tls'];
 
 const deployed = (path: string): string => readFileSync(join(ROOT, 'deploy', path), 'utf8');
 
@@ -40,6 +41,7 @@ async function overlay(base: string, components: readonly string[]): Promise<any
 describe.each([
   ['with-etcd', []],
   ['outside-etcd', []],
+  ['outside-etcd', ['aws']],
   ['with-etcd', ['aws', 'tls', 'scale-by-rate']],
 ] as const)('deploy/kubernetes/%s with %j', (base, components) => {
   let manifests: any[];
@@ -91,10 +93,21 @@ describe.each([
     const entries = Object.entries({ HOLDFAST_HOST: '0.0.0.0', ...environment });
     const settings = readSettings({}, Object.fromEntries(entries.map(([name, text]) => [name, here(text)])));
     expect(settings).toMatchObject({ advertise: '10.1.2.3:7420', log: 'json', workers: 1 });
-    expect(settings.tls !== undefined).toBe(components.some((one) => one === 'tls'));
+    expect(settings.tls).toBeDefined();
     const mounted = container.volumeMounts.map(({ mountPath }: any) => `${mountPath}/`);
     const files = Object.values(environment).filter((text) => text.startsWith('/'));
     for (const file of files) expect(mounted.some((path: string) => file.startsWith(path))).toBe(true);
+  });
+
+  it('is probed and scraped over TLS, and has no setting or volume twice', () => {
+    const { containers, volumes } = find(manifests, 'Deployment', 'holdfast').spec.template.spec;
+    const [{ startupProbe, livenessProbe, readinessProbe, env, volumeMounts }] = containers;
+    for (const { httpGet } of [startupProbe, livenessProbe, readinessProbe])
+      expect(httpGet).toMatchObject({ scheme: 'HTTPS', port: 'http' });
+    expect(JSON.stringify(manifests)).not.toContain('healthcheck-protocol":"http"');
+    expect(parse(deployed('kubernetes/pod-monitor.yaml')).spec.podMetricsEndpoints[0].scheme).toBe('https');
+    for (const list of [env, volumes, volumeMounts])
+      expect(new Set(list.map(({ name }: any) => name)).size).toBe(list.length);
   });
 
   it('scales by a metric of prometheus-adapter only when asked to', () => {
@@ -124,17 +137,20 @@ describe.each([
     expect(spec.terminationGracePeriodSeconds).toBeGreaterThanOrEqual(pause + STOP_SECONDS_MAX);
   });
 
-  it('has a shards file with the addresses of the members', () => {
+  it('has a shards file with the addresses of the members', async () => {
     const path = join(folder.path, 'shards.yaml');
     const config = manifests.find((one) => one.kind === 'ConfigMap');
-    writeFileSync(path, config.data['shards.yaml']);
+    const { key, cert } = await selfSigned('holdfast');
+    for (const [name, text] of Object.entries({ 'ca.crt': cert, 'tls.crt': cert, 'tls.key': key }))
+      writeFileSync(join(folder.path, name), text);
+    writeFileSync(path, config.data['shards.yaml'].replaceAll('/etc/holdfast/etcd', folder.path));
     const { shards } = readShardsFile(path);
     const members = manifests
       .filter(({ kind }) => kind === 'StatefulSet')
       .map(({ metadata, spec }) =>
         Array.from(
           { length: spec.replicas },
-          (_, i) => `http://${metadata.name}-${i}.${spec.serviceName}:2379`,
+          (_, i) => `https://${metadata.name}-${i}.${spec.serviceName}:2379`,
         ),
       );
     if (members.length > 0) expect(shards.map(({ endpoints }) => endpoints)).toEqual(members);
@@ -159,7 +175,7 @@ it('starts etcd members with matching peer URLs', async () => {
       .join(' ')
       .replaceAll(/\$\((\w+)\)/g, (_: string, name: string) => environment[name]);
     const own = /--initial-advertise-peer-urls=(\S+)/.exec(command)![1];
-    expect(own).toBe(`http://${metadata.name}-1.${spec.serviceName}:2380`);
+    expect(own).toBe(`https://${metadata.name}-1.${spec.serviceName}:2380`);
     expect(/--initial-cluster=(\S+)/.exec(command)![1].split(',')[1]).toBe(`${metadata.name}-1=${own}`);
   }
 });
