@@ -19,7 +19,7 @@ describe('the slot of an op', () => {
     expect(slotOfKey('ns\0{order-7}/a', 3)).not.toBe(slotOfKey('other\0{order-7}/a', 6));
     // Braces in the namespace are not a tag.
     expect(slotOfKey('{x}\0a', 4)).not.toBe(slotOfKey('{x}\0b', 4));
-    expect(slotOfKey('{x}\0a', 4)).toBe(slotOfKey('{x}\0a', 4));
+    expect(slotOfKey('{x}\0{t}a', 4)).toBe(slotOfKey('{x}\0b{t}', 4));
     const { locator } = rig.routing;
     for (const [key, length] of [
       ['ns\0{order-7}/a', 3],

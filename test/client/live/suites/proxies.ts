@@ -76,6 +76,10 @@ describe.concurrent.each([
   });
 
   test('a wait for a name with half a surrogate pair works', async () => {
-    await (await live.client({ transport }).elect(`${label}\ud83d`)).release().catch(() => {});
+    const isHeld = async (): Promise<boolean> => (await live.client().get(`${label}\ufffd`)).held;
+    const leadership = await live.client({ transport }).elect(`${label}\ud83d`);
+    expect(await isHeld()).toBe(true);
+    await leadership.release();
+    expect(await isHeld()).toBe(false);
   });
 });
