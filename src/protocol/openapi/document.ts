@@ -3,6 +3,7 @@ import { CODES } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { COMPONENTS } from './components.ts';
 import { DESCRIPTIONS } from './descriptions.ts';
+import { parametersOf, type QueryParameter } from './parameters.ts';
 import { type Content, PATH_PARAMETERS, type Route, type RouteId, ROUTES } from './routes.ts';
 import { jsonSchema } from './schemas.ts';
 
@@ -127,7 +128,8 @@ interface Response {
 }
 
 function operation(operationId: RouteId, route: Route): object {
-  const { summary, isOpen, parameters, body, errors } = route;
+  const { summary, isOpen, query, headers = [], body, errors } = route;
+  const parameters = [...headers, ...(query ? parametersOf(query).map(inQuery) : [])];
   const responses: Record<string, Response> = {};
   for (const [status, component] of Object.entries(route.responses)) {
     responses[status] = {
@@ -144,12 +146,24 @@ function operation(operationId: RouteId, route: Route): object {
   return {
     operationId,
     summary,
-    ...(parameters && { parameters }),
+    ...(parameters.length > 0 && { parameters }),
     // A missing body means {}, but some generated clients send null for an optional one.
     ...(body && { requestBody: { required: true, content: contentOf(body) } }),
     responses,
     description: DESCRIPTIONS[operationId].join('\n'),
     ...(isOpen && { security: [] }),
+  };
+}
+
+/** A flag is shown as a string, because only these two spellings are accepted. */
+function inQuery({ name, required, description, schema }: QueryParameter): object {
+  const flag = { type: 'string', enum: ['true', 'false'], default: String(schema.default) };
+  return {
+    name,
+    in: 'query',
+    schema: schema.type === 'boolean' ? flag : schema,
+    description,
+    ...(required && { required }),
   };
 }
 

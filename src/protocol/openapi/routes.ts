@@ -5,12 +5,15 @@
  * To add a route, declare it here, describe it in descriptions.ts, and add its handler in api/transports/http/http.ts.
  * The type checker reports a route that has no description or handler.
  */
+import * as z from 'zod';
 import type { ErrorCode } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { TOP_ORDERS } from '../binary/top.ts';
+import { checkReason } from '../field-checks.ts';
 import type { Component } from './components.ts';
+import { checkedText, cursor, FLAG, integer, limit, oneOf, OWNER, PAGE_LIMIT, PREFIX } from './parameters.ts';
 import { checkedPattern } from './rules.ts';
-import { jsonSchema, lockName, lockToken, owner, sessionId, text } from './schemas.ts';
+import { jsonSchema, lockName, lockToken, sessionId, text } from './schemas.ts';
 
 /** In the order in which the `Allow` header lists them. HEAD is served wherever GET is. */
 export const METHODS = ['GET', 'POST', 'PUT', 'DELETE'] as const;
@@ -25,8 +28,10 @@ export interface Route {
   readonly summary: string;
   /** Whether the route is served without an API key. */
   readonly isOpen?: boolean;
-  /** Query and header parameters, as OpenAPI parameter objects. The handler validates them. */
-  readonly parameters?: readonly object[];
+  /** The query parameters (parameters.ts). A request reaches the handler only if they are valid. */
+  readonly query?: z.ZodObject;
+  /** OpenAPI parameter objects. The handler validates the headers. */
+  readonly headers?: readonly object[];
   /** The schema of the request body. */
   readonly body?: Component;
   /** The response body for each status other than `errors`; undefined for a response without a body. */
@@ -95,16 +100,6 @@ const SESSION_HEADER = {
   schema: jsonSchema(sessionId),
   description: 'The id of the session',
 };
-const PREFIX = query('prefix', jsonSchema(text(0, LIMITS.nameBytesMax)), 'Only names that begin with this');
-const FLAG = { type: 'string', enum: ['true', 'false'], default: 'false' };
-const LIMIT = 'The maximum number of results';
-const CURSOR = 'The nextCursor of the previous page';
-const LIST_CURSOR = query('cursor', { type: 'string', pattern: '^[A-Za-z0-9_-]{3,800}$' }, CURSOR);
-const OUTCOME = query(
-  'outcome',
-  { type: 'string', enum: ['succeeded', 'failed'] },
-  "Records the outcome of the claim's firing. Not allowed with force",
-);
 const IDEMPOTENCY_KEY = {
   name: 'Idempotency-Key',
   in: 'header',
@@ -120,52 +115,39 @@ const STANDBY = {
   schema: { type: 'string', enum: ['true', 'false'] },
   description: 'Marks a wait that lasts for ever by design, so that it counts in no alert',
 };
-const FORCE = [
-  query(
-    'force',
-    { type: 'string', enum: ['true'] },
-    'Release the lock whoever holds it. For admins; needs no lock token',
+const RELEASE = z.object({
+  outcome: oneOf(['succeeded', 'failed'])
+    .optional()
+    .describe("Records the outcome of the claim's firing. Not allowed with force"),
+  force: oneOf(['true'])
+    .optional()
+    .describe('Release the lock whoever holds it. For admins; needs no lock token'),
+  reason: checkedText(text(1, LIMITS.reasonBytesMax), checkReason).describe(
+    `Required with force, and not allowed without it. Recorded in the journal. At most ${LIMITS.reasonBytesMax} bytes`,
   ),
-  query(
-    'reason',
-    jsonSchema(text(1, LIMITS.reasonBytesMax)),
-    'Required with force, and not allowed without it. Recorded in the journal',
-  ),
-  query(
-    'fencingToken',
-    { type: 'integer', format: 'int64', minimum: 1, maximum: Number.MAX_SAFE_INTEGER },
-    'With force: release only the claim with this fencing token',
-  ),
-];
-
-const PAGE_LIMIT = query(
-  'limit',
-  {
-    type: 'integer',
-    minimum: 1,
-    maximum: LIMITS.listLimitMax,
-    default: LIMITS.listLimitDefault,
-  },
-  LIMIT,
-);
-const TIME = { type: 'string', format: 'date-time' };
-const HISTORY = [
-  query(
-    'from',
-    TIME,
+  fencingToken: integer(1, Number.MAX_SAFE_INTEGER)
+    .optional()
+    .describe('With force: release only the claim with this fencing token'),
+});
+const LIST_CURSOR = cursor(/^[A-Za-z0-9_-]{3,800}$/);
+/** The handler also accepts other usual spellings of a time. */
+const TIME = z.string().meta({ format: 'date-time' }).optional();
+const HISTORY = {
+  from: TIME.describe(
     "The earliest time, such as 2026-12-18T03:12:00Z. Without a zone, the server's applies",
   ),
-  query('to', TIME, 'The latest time'),
-  PAGE_LIMIT,
-  query('cursor', { type: 'string', pattern: '^[0-9]{1,14}-[0-9]{1,9}$' }, CURSOR),
-];
+  to: TIME.describe('The latest time'),
+  limit: PAGE_LIMIT,
+  cursor: cursor(/^[0-9]{1,14}-[0-9]{1,9}$/),
+};
+const NO_PRINCIPAL = 'missing: the principal of an API key';
 
 export const ROUTES = {
   acquire: {
     method: 'POST',
     path: '/v1/acquire',
     summary: 'Acquire the lock that the body names',
-    parameters: [STANDBY],
+    headers: [STANDBY],
     body: 'AcquireRequest',
     responses: { 201: 'Claim', 200: 'Claim' },
     errors: ACQUIRE_ERRORS,
@@ -190,7 +172,7 @@ export const ROUTES = {
     method: 'POST',
     path: '/v1/locks/{name}',
     summary: 'Acquire a lock',
-    parameters: [IDEMPOTENCY_KEY, STANDBY],
+    headers: [IDEMPOTENCY_KEY, STANDBY],
     body: 'AcquireBody',
     responses: { 201: 'Claim', 200: 'Claim' },
     errors: ACQUIRE_ERRORS,
@@ -199,7 +181,7 @@ export const ROUTES = {
     method: 'PUT',
     path: '/v1/locks/{name}',
     summary: 'Renew a claim',
-    parameters: [{ ...TOKEN, required: true }],
+    headers: [{ ...TOKEN, required: true }],
     body: 'RenewBody',
     responses: { 200: 'Claim' },
     errors: [...OP_ERRORS, 'not_held', 'session_bound'],
@@ -208,7 +190,8 @@ export const ROUTES = {
     method: 'DELETE',
     path: '/v1/locks/{name}',
     summary: 'Release a claim (204), or force-release a lock (200)',
-    parameters: [{ ...TOKEN, description: 'Required unless force is set' }, OUTCOME, ...FORCE],
+    query: RELEASE,
+    headers: [{ ...TOKEN, description: 'Required unless force is set' }],
     responses: { 204: undefined, 200: 'json' },
     errors: [...OP_ERRORS, 'not_held'],
   },
@@ -216,10 +199,7 @@ export const ROUTES = {
     method: 'GET',
     path: '/v1/locks/{name}',
     summary: 'Get the state of a lock',
-    parameters: [
-      query('consistency', { type: 'string', enum: ['strong', 'cached'], default: 'strong' }),
-      query('waiters', FLAG),
-    ],
+    query: z.object({ consistency: oneOf(['strong', 'cached']).default('strong'), waiters: FLAG }),
     responses: { 200: 'LockState' },
     errors: OP_ERRORS,
   },
@@ -235,7 +215,7 @@ export const ROUTES = {
     method: 'POST',
     path: '/v1/locks/{name}/downgrade',
     summary: 'Turn an exclusive claim into a shared one',
-    parameters: [{ ...TOKEN, required: true }],
+    headers: [{ ...TOKEN, required: true }],
     responses: { 200: 'Claim' },
     errors: [...OP_ERRORS, 'not_held', 'mode_conflict'],
   },
@@ -243,7 +223,7 @@ export const ROUTES = {
     method: 'POST',
     path: '/v1/locks/{name}/adopt',
     summary: 'Take over a claim by replacing its lock token, and renew it',
-    parameters: [{ ...TOKEN, required: true }],
+    headers: [{ ...TOKEN, required: true }],
     body: 'AdoptBody',
     responses: { 200: 'Claim' },
     errors: [...OP_ERRORS, 'not_held', 'session_bound', 'idempotency_mismatch'],
@@ -252,7 +232,7 @@ export const ROUTES = {
     method: 'GET',
     path: '/v1/locks/{name}/history',
     summary: 'List the audit events of a lock',
-    parameters: HISTORY,
+    query: z.object(HISTORY),
     responses: { 200: 'Events' },
     errors: HISTORY_ERRORS,
   },
@@ -260,13 +240,13 @@ export const ROUTES = {
     method: 'GET',
     path: '/v1/locks',
     summary: 'List locks',
-    parameters: [
-      PREFIX,
-      query('owner', jsonSchema(owner)),
-      query('sessionOwners', FLAG, "Show the owners of the holders' sessions, and let owner match them too"),
-      PAGE_LIMIT,
-      LIST_CURSOR,
-    ],
+    query: z.object({
+      prefix: PREFIX,
+      owner: OWNER,
+      sessionOwners: FLAG.describe("Show the owners of the holders' sessions, and let owner match them too"),
+      limit: PAGE_LIMIT,
+      cursor: LIST_CURSOR,
+    }),
     responses: { 200: 'LockList' },
     errors: [...TOP_ERRORS, 'moving'],
   },
@@ -274,11 +254,11 @@ export const ROUTES = {
     method: 'GET',
     path: '/v1/top',
     summary: 'List the busiest locks',
-    parameters: [
-      query('by', { type: 'string', enum: TOP_ORDERS, default: 'contention' }),
-      query('limit', topLimit(LIMITS.topLimitDefault), LIMIT),
-      PREFIX,
-    ],
+    query: z.object({
+      by: oneOf(TOP_ORDERS).default('contention'),
+      limit: limit(LIMITS.topLimitMax, LIMITS.topLimitDefault),
+      prefix: PREFIX,
+    }),
     responses: { 200: 'TopLocks' },
     errors: TOP_ERRORS,
   },
@@ -286,11 +266,11 @@ export const ROUTES = {
     method: 'GET',
     path: '/v1/top/history',
     summary: 'List the busiest locks with counts per minute',
-    parameters: [
-      query('by', { type: 'string', enum: ['contention', 'rate'], default: 'contention' }),
-      query('limit', topLimit(LIMITS.topHistoryLimitDefault), LIMIT),
-      PREFIX,
-    ],
+    query: z.object({
+      by: oneOf(['contention', 'rate']).default('contention'),
+      limit: limit(LIMITS.topLimitMax, LIMITS.topHistoryLimitDefault),
+      prefix: PREFIX,
+    }),
     responses: { 200: 'TopHistory' },
     errors: TOP_ERRORS,
   },
@@ -298,11 +278,11 @@ export const ROUTES = {
     method: 'GET',
     path: '/v1/waits',
     summary: 'List the locks that have waiters, and possible deadlocks',
-    parameters: [
-      PREFIX,
-      PAGE_LIMIT,
-      query('standbys', FLAG, 'Also show the waits that last for ever by design'),
-    ],
+    query: z.object({
+      prefix: PREFIX,
+      limit: PAGE_LIMIT,
+      standbys: FLAG.describe('Also show the waits that last for ever by design'),
+    }),
     responses: { 200: 'Waits' },
     errors: TOP_ERRORS,
   },
@@ -319,7 +299,7 @@ export const ROUTES = {
     method: 'GET',
     path: '/v1/jobs',
     summary: 'List jobs, each with its last firing',
-    parameters: [PREFIX, PAGE_LIMIT, LIST_CURSOR],
+    query: z.object({ prefix: PREFIX, limit: PAGE_LIMIT, cursor: LIST_CURSOR }),
     responses: { 200: 'JobList' },
     errors: [...TOP_ERRORS, 'moving'],
   },
@@ -327,7 +307,7 @@ export const ROUTES = {
     method: 'GET',
     path: '/v1/jobs/{name}',
     summary: 'List the firings of a job',
-    parameters: [PAGE_LIMIT, query('cursor', { type: 'string', pattern: '^[1-9][0-9]{0,15}$' }, CURSOR)],
+    query: z.object({ limit: PAGE_LIMIT, cursor: cursor(/^[1-9][0-9]{0,15}$/) }),
     responses: { 200: 'Job' },
     errors: [...OP_ERRORS],
   },
@@ -360,7 +340,7 @@ export const ROUTES = {
     method: 'PUT',
     path: '/v1/sessions',
     summary: 'Keep a session and all its locks alive',
-    parameters: [SESSION_HEADER],
+    headers: [SESSION_HEADER],
     responses: { 200: 'Session' },
     errors: SESSION_ERRORS,
   },
@@ -368,7 +348,7 @@ export const ROUTES = {
     method: 'DELETE',
     path: '/v1/sessions',
     summary: 'End a session and release all its locks',
-    parameters: [SESSION_HEADER],
+    headers: [SESSION_HEADER],
     responses: { 204: undefined },
     errors: SESSION_ERRORS,
   },
@@ -376,7 +356,7 @@ export const ROUTES = {
     method: 'GET',
     path: '/v1/sessions',
     summary: 'Get the state of a session',
-    parameters: [SESSION_HEADER],
+    headers: [SESSION_HEADER],
     responses: { 200: 'Session' },
     errors: SESSION_ERRORS,
   },
@@ -385,7 +365,7 @@ export const ROUTES = {
     method: 'GET',
     path: '/v1/shards',
     summary: 'Get the assignment of slots to shards',
-    parameters: [query('brief', FLAG)],
+    query: z.object({ brief: FLAG }),
     responses: { 200: 'ShardsStatus' },
     errors: COMMON_ERRORS,
   },
@@ -449,7 +429,7 @@ export const ROUTES = {
     method: 'GET',
     path: '/v1/audit',
     summary: 'List the audit events of a principal',
-    parameters: [{ ...query('principal', { type: 'string', minLength: 1 }), required: true }, ...HISTORY],
+    query: z.object({ principal: z.string(NO_PRINCIPAL).min(1, NO_PRINCIPAL), ...HISTORY }),
     responses: { 200: 'Events' },
     errors: HISTORY_ERRORS,
   },
@@ -457,7 +437,7 @@ export const ROUTES = {
     method: 'GET',
     path: '/v1/activity',
     summary: 'Get the activity counters of this process or of all processes',
-    parameters: [query('scope', { type: 'string', enum: ['process', 'cluster'], default: 'process' })],
+    query: z.object({ scope: oneOf(['process', 'cluster']).default('process') }),
     responses: { 200: 'Report' },
     errors: TOP_ERRORS,
   },
@@ -465,14 +445,9 @@ export const ROUTES = {
     method: 'GET',
     path: '/v1/activity/history',
     summary: "Get the cluster's request rates and latencies over time",
-    parameters: [
-      query('rangeMs', {
-        type: 'integer',
-        minimum: LIMITS.activityStepMs,
-        maximum: LIMITS.activityHistoryMs,
-        default: LIMITS.activityFineMs,
-      }),
-    ],
+    query: z.object({
+      rangeMs: integer(LIMITS.activityStepMs, LIMITS.activityHistoryMs).default(LIMITS.activityFineMs),
+    }),
     responses: { 200: 'Report' },
     errors: TOP_ERRORS,
   },
@@ -531,10 +506,9 @@ export const ROUTES = {
 
 export type RouteId = keyof typeof ROUTES;
 
-function topLimit(limit: number): object {
-  return { type: 'integer', minimum: 1, maximum: LIMITS.topLimitMax, default: limit };
-}
-
-function query(name: string, schema: object, description?: string): object {
-  return { name, in: 'query', schema, ...(description !== undefined && { description }) };
-}
+/** The query parameters that the route's handler gets, with their defaults. */
+export type QueryOf<Id extends RouteId> = Id extends unknown
+  ? (typeof ROUTES)[Id] extends { query: infer Schema }
+    ? Readonly<z.output<Schema>>
+    : unknown
+  : never;

@@ -1,6 +1,5 @@
 /** Lists all locks again and again, in small pages that it requests from random processes. */
-import { readCursor } from '../../../src/api/multi-step/listing/cursor.ts';
-import { listPage, type ListRequest } from '../../../src/api/multi-step/listing/listing.ts';
+import { listPage, listRequestOf } from '../../../src/api/multi-step/listing/listing.ts';
 import type { ListingRecord } from '../checks/history.ts';
 import type { Cluster } from '../cluster.ts';
 import type { Client } from './client.ts';
@@ -25,14 +24,7 @@ function requestPage(cluster: Cluster, client: Client, listing: ListingRecord, c
   cluster.inFront(client.random, ({ front }) => {
     const { routing, connections, coordinators, settings } = front.core;
     const { clock, requestTimeoutMs } = settings;
-    const request: ListRequest = {
-      listed: 'locks',
-      prefix: Buffer.alloc(0),
-      owner: Buffer.alloc(0),
-      limit,
-      from: readCursor(cursor, routing.slots)!,
-      withSessions: undefined,
-    };
+    const request = listRequestOf('locks', { limit, cursor }, routing.slots)!;
     const context = { routing, connections, coordinators, clock, requestTimeoutMs };
     void listPage(context, identity, request, new AbortController().signal).then((page) => {
       if ('code' in page) return;

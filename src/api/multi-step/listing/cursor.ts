@@ -14,8 +14,8 @@ export function writeCursor({ slot, key }: Position): string {
 /** Without a cursor, a listing starts at the beginning. Returns undefined if no listing can have written it. */
 export function readCursor(cursor: string | undefined, slots: number): Position | undefined {
   if (cursor === undefined) return { slot: 0, key: Buffer.alloc(0) };
-  if (!/^[\w-]{3,800}$/.test(cursor)) return undefined;
   const bytes = Buffer.from(cursor, 'base64url');
+  if (bytes.length < 2) return undefined;
   const position = { slot: bytes.readUInt16LE(0), key: bytes.subarray(2) };
   const sound = position.slot < slots && position.key.length <= POSITION_BYTES_MAX;
   return sound && writeCursor(position) === cursor ? position : undefined;

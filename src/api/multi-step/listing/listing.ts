@@ -35,11 +35,12 @@ import { OpResponse, type ResponseBytes, readClaimEntry } from '../../../protoco
 import { renderHeld } from '../../../protocol/claim-fields.ts';
 import { decodeText } from '../../../protocol/field-checks.ts';
 import { renderState } from '../../../protocol/json/response.ts';
+import type { QueryOf } from '../../../protocol/openapi/routes.ts';
 import type { Rejection } from '../../admission/gate.ts';
 import type { Connections } from '../../connections/connections.ts';
 import type { Identity } from '../../identity/identity.ts';
 import type { Coordinators } from '../coordinators.ts';
-import { writeCursor } from './cursor.ts';
+import { readCursor, writeCursor } from './cursor.ts';
 import { ListScope, type Position } from './list-scope.ts';
 import { type ListedHolder, SessionOwners } from './session-owners.ts';
 import { searchSessions } from './session-search.ts';
@@ -61,11 +62,16 @@ export interface Page {
   readonly members: string;
 }
 
+export type Listed = 'locks' | 'jobs';
+export type ListQuery = QueryOf<'listJobs'> & Partial<QueryOf<'listLocks'>>;
+
 export interface ListRequest {
-  readonly listed: 'locks' | 'jobs';
+  readonly listed: Listed;
   readonly prefix: Buffer;
   readonly owner: Buffer;
   readonly limit: number;
+  /** The page ends before the lock that would make it larger. */
+  readonly bytesMax: number;
   readonly from: Position;
   readonly withSessions: true | undefined;
 }
@@ -97,6 +103,24 @@ const GAP: Rejection = {
   detail: 'Some slots have no owner at the moment, so the list would be incomplete.',
 };
 const NO_HOLDERS: readonly ListedHolder[] = [];
+
+/** Returns undefined if the cursor is not one of this cluster. */
+export function listRequestOf(listed: Listed, query: ListQuery, slots: number): ListRequest | undefined {
+  const { prefix = '', owner = '', limit, cursor, sessionOwners } = query;
+  const from = readCursor(cursor, slots);
+  const withSessions = sessionOwners || undefined;
+  return (
+    from && {
+      listed,
+      prefix: Buffer.from(prefix),
+      owner: Buffer.from(owner),
+      limit,
+      bytesMax: LIMITS.requestLargeStatesBytesMax,
+      from,
+      withSessions,
+    }
+  );
+}
 
 /** @param signal the caller has left, so the result no longer matters */
 export async function listPage(
@@ -247,7 +271,7 @@ class Listing {
     const { bound } = this;
     const found = bound === undefined ? this.found : this.found.filter((lock) => compare(lock, bound) <= 0);
     const sure = [...this.listed, ...found.sort(compare)];
-    const shown = sure.slice(0, countThatFits(sure, this.query.limit));
+    const shown = sure.slice(0, countThatFits(sure, this.query));
     const next = shown.length < sure.length ? shown[shown.length - 1] : bound;
     if (this.hasGap(next)) return GAP;
     const isFull = shown.length < sure.length || shown.length === this.query.limit;
@@ -318,11 +342,11 @@ class Listing {
 }
 
 /** Each worker bounds only its own page. The first lock always fits, so that the cursor advances. */
-function countThatFits(locks: readonly Found[], limit: number): number {
+function countThatFits(locks: readonly Found[], { limit, bytesMax }: ListRequest): number {
   let bytes = 0;
   for (const [i, { members }] of locks.entries()) {
     bytes += Buffer.byteLength(members);
-    if (i === limit || (i > 0 && bytes > LIMITS.requestLargeStatesBytesMax)) return i;
+    if (i === limit || (i > 0 && bytes > bytesMax)) return i;
   }
   return locks.length;
 }

@@ -11,8 +11,9 @@ import type { SeesJob } from '../../../platform/metrics/jobs.ts';
 import { Kind } from '../../../platform/op.ts';
 import { FieldSource } from '../../../protocol/json/fields.ts';
 import { openApiText } from '../../../protocol/openapi/document.ts';
-import { type Route, type RouteId, ROUTES } from '../../../protocol/openapi/routes.ts';
+import { type QueryOf, type Route, type RouteId, ROUTES } from '../../../protocol/openapi/routes.ts';
 import type { ClusterView } from '../../health/cluster.ts';
+import type { Listed, ListQuery } from '../../multi-step/listing/listing.ts';
 import { type HostCheck, isOwnLoopbackOrigin } from './host-check.ts';
 import { ExpensiveReads } from '../../admission/expensive-reads.ts';
 import type { HttpRequest, HttpResponse } from '../listeners/listener.ts';
@@ -27,15 +28,16 @@ import { reportCaller } from './handlers/caller.ts';
 import { serveConsole, serveHome, CONSOLE_PATHS } from './handlers/console.ts';
 import { OneRequest, readFields, submitOne } from './handlers/ops.ts';
 import { serveAudit, serveHistory } from './handlers/history.ts';
-import { jobsSeenBy, readJobRequest } from './handlers/jobs.ts';
+import { jobRequestOf, jobsSeenBy } from './handlers/jobs.ts';
 import { submitListing } from './handlers/listing.ts';
 import type { WorkersContext } from './handlers/survey.ts';
 import { submitTop } from './handlers/top.ts';
 import { submitWaits } from './handlers/waits.ts';
+import { queryReaderOf } from './query-reader.ts';
 import { type BoundRoute, type Endpoint, JOBS, LOCKS, Router } from './router.ts';
 import { SharedResponses } from './shared-responses.ts';
 import { ALIVE } from './starting.ts';
-import { isLiteral, percentDecode, readQuery, routeOf } from './request-target.ts';
+import { isLiteral, percentDecode, routeOf } from './request-target.ts';
 import {
   type ShardCall,
   type ShardOperations,
@@ -65,6 +67,9 @@ interface RequestHeaders {
   getHeader(name: string): string;
 }
 type Handler = (exchange: Exchange, request: RequestHeaders) => void;
+/** The handler of an API route, which gets the checked query parameters too. */
+type RouteHandler<Query> = (exchange: Exchange, request: RequestHeaders, query: Query) => void;
+type Read<Query> = (exchange: Exchange, query: Query) => void;
 
 const POSTS_WITH_UPKEEP = [ROUTES.runBatch.path, ROUTES.renew.path, ROUTES.release.path];
 /** The console's pages are not part of the API, so the OpenAPI document leaves them out. */
@@ -79,7 +84,6 @@ const TOKEN_HEADER = 'holdfast-lock-token';
 const SESSION_HEADER = 'holdfast-session-id';
 const IDEMPOTENCY_HEADER = 'idempotency-key';
 const STANDBY_HEADER = 'holdfast-standby';
-const RELEASE_PARAMETERS = ['outcome', 'force', 'reason', 'fencingToken'];
 const UNKNOWN_PATH = 'There is no such path. /openapi.json lists all paths.';
 const NAME_WITH_SLASH =
   'There is no such path. If the lock has a / in its name, write it as %2F: /v1/locks/a%2Fb is the lock a/b. ' +
@@ -97,46 +101,45 @@ export class Http {
     const handlers = this.handlers();
     const api = Object.entries<Route>(ROUTES).map(([id, route]) => ({
       ...route,
-      handler: handlers[id as RouteId],
+      handler: withQuery(route, handlers[id as RouteId] as RouteHandler<object>),
     }));
     this.router = new Router([...api, ...CONSOLE_ROUTES]);
   }
 
   /** The handler for each route in protocol/openapi/routes.ts. */
-  private handlers(): Record<RouteId, Handler> {
+  private handlers(): { [Id in RouteId]: RouteHandler<QueryOf<Id>> } {
     const { settings } = this;
     return {
-      acquire: plain((exchange, request) =>
+      acquire: (exchange, request) =>
         this.submitFromBody(exchange, Kind.acquire, request.getHeader(STANDBY_HEADER)),
-      ),
-      renew: plain((exchange) => this.submitFromBody(exchange, Kind.renew)),
-      release: plain((exchange) => this.submitFromBody(exchange, Kind.release)),
+      renew: (exchange) => this.submitFromBody(exchange, Kind.renew),
+      release: (exchange) => this.submitFromBody(exchange, Kind.release),
       acquireLock: (exchange, request) => this.acquire(exchange, request),
       renewLock: (exchange, request) => this.submitWithLockToken(exchange, request, Kind.renew),
       downgradeLock: (exchange, request) => this.submitWithLockToken(exchange, request, Kind.downgrade),
       adoptLock: (exchange, request) => this.submitWithLockToken(exchange, request, Kind.adopt),
-      releaseLock: (exchange, request) => this.release(exchange, request),
-      getLock: (exchange) => this.get(exchange),
+      releaseLock: (exchange, request, query) => this.release(exchange, request, query),
+      getLock: (exchange, _, query) => this.get(exchange, query),
       verifyLock: (exchange) => this.submitLockOp(exchange, new OneRequest(Kind.verify)),
-      getLockHistory: this.expensive((exchange) => this.historyOf(exchange)),
-      listLocks: this.shared((exchange) => this.list(exchange, 'locks')),
-      getTopLocks: this.shared((exchange) => this.top(exchange, { isHistory: false })),
-      getTopLocksHistory: this.shared((exchange) => this.top(exchange, { isHistory: true })),
-      getWaits: this.shared((exchange) => this.waits(exchange)),
+      getLockHistory: this.expensive((exchange, query) => this.historyOf(exchange, query)),
+      listLocks: this.shared((exchange, query) => this.list(exchange, 'locks', query)),
+      getTopLocks: this.shared((exchange, query) => this.top(exchange, query, { isHistory: false })),
+      getTopLocksHistory: this.shared((exchange, query) => this.top(exchange, query, { isHistory: true })),
+      getWaits: this.shared((exchange, query) => this.waits(exchange, query)),
       runBatch: (exchange) => this.batch(exchange),
 
-      listJobs: this.shared((exchange) => this.list(exchange, 'jobs')),
-      getJob: this.expensive((exchange) => this.job(exchange)),
+      listJobs: this.shared((exchange, query) => this.list(exchange, 'jobs', query)),
+      getJob: this.expensive((exchange, query) => this.job(exchange, query)),
       resetFiring: (exchange) => this.submitLockOp(exchange, new OneRequest(Kind.jobReset)),
       skipFiring: (exchange) => this.submitLockOp(exchange, new OneRequest(Kind.jobSkip)),
 
-      openSession: (exchange) => this.submitSessionOp(exchange, new OneRequest(Kind.sessionOpen)),
+      openSession: (exchange) => this.readBodyAndSubmit(exchange, new OneRequest(Kind.sessionOpen)),
       keepSessionAliveByHeader: (exchange, request) =>
         this.submitWithSessionId(exchange, request, Kind.sessionRenew),
       endSessionByHeader: (exchange, request) => this.submitWithSessionId(exchange, request, Kind.sessionEnd),
       getSessionByHeader: (exchange, request) => this.submitWithSessionId(exchange, request, Kind.sessionGet),
 
-      getShards: this.shared((exchange) => this.shards(exchange)),
+      getShards: this.shared((exchange, query) => this.shards(exchange, query)),
       planShards: (exchange) => this.changeShards(exchange, 'plan'),
       applyShards: (exchange) => this.changeShards(exchange, 'apply'),
       pauseShardMoves: (exchange) => this.changeShards(exchange, 'pause'),
@@ -145,16 +148,16 @@ export class Http {
       acceptRestoredShard: (exchange) => this.changeShards(exchange, 'restored'),
       replaceLostShard: (exchange) => this.changeShards(exchange, 'lost'),
 
-      getAuditEvents: this.expensive((exchange) => serveAudit(settings, exchange)),
-      getActivity: this.shared((exchange) => this.activity(exchange)),
-      getActivityHistory: this.shared((exchange) => this.activityHistory(exchange)),
-      getCaller: plain((exchange) => exchange.json(200, reportCaller(settings.auth, exchange))),
-      getCluster: plain((exchange) => this.cluster(exchange)),
-      openWebSocket: plain(noUpgrade),
-      getHealth: plain((exchange) => exchange.json(200, ALIVE)),
-      getReadiness: plain((exchange) => this.ready(exchange)),
-      getMetrics: plain((exchange) => this.metrics(exchange)),
-      getOpenApi: plain((exchange) => exchange.json(200, openApiText(settings.version))),
+      getAuditEvents: this.expensive((exchange, query) => serveAudit(settings, exchange, query)),
+      getActivity: this.shared((exchange, query) => this.activity(exchange, query)),
+      getActivityHistory: this.shared((exchange, query) => this.activityHistory(exchange, query)),
+      getCaller: (exchange) => exchange.json(200, reportCaller(settings.auth, exchange)),
+      getCluster: (exchange) => this.cluster(exchange),
+      openWebSocket: noUpgrade,
+      getHealth: (exchange) => exchange.json(200, ALIVE),
+      getReadiness: (exchange) => this.ready(exchange),
+      getMetrics: (exchange) => this.metrics(exchange),
+      getOpenApi: (exchange) => exchange.json(200, openApiText(settings.version)),
     };
   }
 
@@ -232,16 +235,18 @@ export class Http {
   }
 
   /** Gives the route its own queue, so that a flood or an outage behind one route does not block the others. */
-  private expensive(handler: (exchange: Exchange) => void): (exchange: Exchange) => void {
+  private expensive<Query>(read: Read<Query>): RouteHandler<Query> {
     const reads = new ExpensiveReads(this.settings);
-    return (exchange) => reads.submit(exchange, () => handler(exchange));
+    return (exchange, _, query) => reads.submit(exchange, () => read(exchange, query));
   }
 
   /** An expensive read whose response is shared by console viewers that accept a slightly older one. */
-  private shared(handler: (exchange: Exchange) => void): Handler {
-    const submit = this.expensive(handler);
-    return (exchange, request) =>
-      this.sharedResponses.respond(exchange, request.getHeader('cache-control'), () => submit(exchange));
+  private shared<Query>(read: Read<Query>): RouteHandler<Query> {
+    const submit = this.expensive(read);
+    return (exchange, request, query) =>
+      this.sharedResponses.respond(exchange, request.getHeader('cache-control'), () =>
+        submit(exchange, request, query),
+      );
   }
 
   private submitFromBody(exchange: Exchange, kind: number, standby = ''): void {
@@ -264,81 +269,56 @@ export class Http {
     this.submitLockOp(exchange, request);
   }
 
-  private release(exchange: Exchange, headers: RequestHeaders): void {
-    if (exchange.query === '') return this.submitWithLockToken(exchange, headers, Kind.release);
-    const given = readQuery(exchange.query, RELEASE_PARAMETERS, exchange.problems);
-    const outcome = given.get('outcome');
-    const isForced = given.size > (outcome === undefined ? 0 : 1);
+  private release(exchange: Exchange, headers: RequestHeaders, query: QueryOf<'releaseLock'>): void {
+    const { outcome } = query;
+    const isForced = (query.force ?? query.reason ?? query.fencingToken) !== undefined;
     if (isForced && outcome !== undefined)
-      exchange.problem('query/outcome', 'a forced release has no outcome');
+      return exchange.malformed([{ pointer: 'query/outcome', detail: 'a forced release has no outcome' }]);
     const request = new OneRequest(isForced ? Kind.force : Kind.release);
     request.outcome = outcome;
-    if (isForced) request.force = given;
+    if (isForced)
+      request.force = new Map(Object.entries(query).map(([name, value]) => [name, String(value)]));
     else request.lockToken = headers.getHeader(TOKEN_HEADER);
-    this.readNameAndSubmit(exchange, request);
+    this.submitLockOp(exchange, request);
   }
 
-  private get(exchange: Exchange): void {
-    const given = readQuery(exchange.query, ['consistency', 'waiters'], exchange.problems);
-    const waiters = given.get('waiters') ?? 'false';
-    if (!['true', 'false'].includes(waiters)) exchange.problem('query/waiters', 'must be true or false');
-    if (!['strong', 'cached'].includes(given.get('consistency') ?? 'strong')) {
-      exchange.problem('query/consistency', 'must be strong or cached');
-    }
-    if (exchange.problems.length > 0) return exchange.malformed();
+  private get(exchange: Exchange, query: QueryOf<'getLock'>): void {
     const request = new OneRequest(Kind.get);
     request.name = nameOf(exchange);
-    if (request.name !== undefined) {
-      const fields = { ...Object.fromEntries(given), waiters: waiters === 'true' };
-      submitOne(this.settings, exchange, request, fields);
-    }
+    if (request.name !== undefined) submitOne(this.settings, exchange, request, query);
   }
 
-  private list(exchange: Exchange, listed: 'locks' | 'jobs'): void {
-    if (this.passesRestrictions(exchange, Kind.list)) submitListing(this.settings, exchange, listed);
+  private list(exchange: Exchange, listed: Listed, query: ListQuery): void {
+    if (this.passesRestrictions(exchange, Kind.list)) submitListing(this.settings, exchange, listed, query);
   }
 
-  private job(exchange: Exchange): void {
-    const request = readJobRequest(exchange);
-    if (exchange.problems.length > 0) return exchange.malformed();
+  private job(exchange: Exchange, query: QueryOf<'getJob'>): void {
+    const request = jobRequestOf(query);
     request.name = nameOf(exchange);
     if (request.name !== undefined) submitOne(this.settings, exchange, request, {});
   }
 
-  private top(exchange: Exchange, { isHistory }: { isHistory: boolean }): void {
-    if (this.passesRestrictions(exchange, Kind.list)) submitTop(this.settings, exchange, isHistory);
+  private top(exchange: Exchange, query: QueryOf<'getTopLocks'>, form: { isHistory: boolean }): void {
+    if (this.passesRestrictions(exchange, Kind.list)) submitTop(this.settings, exchange, query, form);
   }
 
-  private waits(exchange: Exchange): void {
-    if (this.passesRestrictions(exchange, Kind.list)) submitWaits(this.settings, exchange);
+  private waits(exchange: Exchange, query: QueryOf<'getWaits'>): void {
+    if (this.passesRestrictions(exchange, Kind.list)) submitWaits(this.settings, exchange, query);
   }
 
-  private historyOf(exchange: Exchange): void {
+  private historyOf(exchange: Exchange, query: QueryOf<'getLockHistory'>): void {
     const name = nameOf(exchange);
-    if (name !== undefined) serveHistory(this.settings, exchange, Buffer.from(name));
-  }
-
-  /** For an op on the lock in the path that has no query parameters. */
-  private submitLockOp(exchange: Exchange, request: OneRequest): void {
-    if (exchange.query !== '') readQuery(exchange.query, [], exchange.problems);
-    this.readNameAndSubmit(exchange, request);
+    if (name !== undefined) serveHistory(this.settings, exchange, Buffer.from(name), query);
   }
 
   private submitWithSessionId(exchange: Exchange, headers: RequestHeaders, kind: number): void {
     const request = new OneRequest(kind);
     request.session = { id: headers.getHeader(SESSION_HEADER), pointer: 'header/Holdfast-Session-Id' };
-    this.submitSessionOp(exchange, request);
+    this.readBodyAndSubmit(exchange, request);
   }
 
-  private submitSessionOp(exchange: Exchange, request: OneRequest): void {
-    readQuery(exchange.query, [], exchange.problems);
-    if (exchange.problems.length > 0) exchange.malformed();
-    else this.readBodyAndSubmit(exchange, request);
-  }
-
-  /** The query must have been read, because its problems are reported first. */
-  private readNameAndSubmit(exchange: Exchange, request: OneRequest): void {
-    if (exchange.problems.length > 0) return exchange.malformed();
+  /** For an op on the lock in the path. */
+  private submitLockOp(exchange: Exchange, request: OneRequest): void {
     request.name = mayNameClaim(request.kind) ? decodedNameOf(exchange) : nameOf(exchange);
     if (request.name !== undefined) this.readBodyAndSubmit(exchange, request);
   }
@@ -353,8 +333,6 @@ export class Http {
   }
 
   private batch(exchange: Exchange): void {
-    readQuery(exchange.query, [], exchange.problems);
-    if (exchange.problems.length > 0) return exchange.malformed();
     exchange.readBytes(LIMITS.batchBytesMax, (body) => {
       const mayBeStale = this.settings.staleRequests.mayHaveWaited(this.settings.clock.now());
       if (this.passesRestrictions(exchange, Kind.acquire, mayBeStale))
@@ -382,16 +360,17 @@ export class Http {
     void gateways().then((list) => exchange.guard(() => exchange.json(200, cluster.report(list))));
   }
 
-  private activity(exchange: Exchange): void {
-    if (exchange.allowed('inspect')) submitActivity(this.settings, exchange);
+  private activity(exchange: Exchange, query: QueryOf<'getActivity'>): void {
+    if (exchange.allowed('inspect')) submitActivity(this.settings, exchange, query);
   }
 
-  private activityHistory(exchange: Exchange): void {
-    if (exchange.allowed('inspect')) submitActivityHistory(this.settings, exchange, this.clusterHistory);
+  private activityHistory(exchange: Exchange, query: QueryOf<'getActivityHistory'>): void {
+    if (exchange.allowed('inspect'))
+      submitActivityHistory(this.settings, exchange, query, this.clusterHistory);
   }
 
-  private shards(exchange: Exchange): void {
-    submitShardsStatus(this.settings.shardOperations, exchange, this.settings.logError);
+  private shards(exchange: Exchange, query: QueryOf<'getShards'>): void {
+    submitShardsStatus(this.settings.shardOperations, exchange, query, this.settings.logError);
   }
 
   private changeShards(exchange: Exchange, call: ShardCall): void {
@@ -419,12 +398,13 @@ function unknownPathDetail(path: string): string {
   return path.startsWith(LOCKS) || path.startsWith(JOBS) ? NAME_WITH_SLASH : UNKNOWN_PATH;
 }
 
-/** A handler for a path without query parameters. */
-function plain(handler: Handler): Handler {
+/** Calls the handler only if the request's query is what the route declares. */
+function withQuery(route: Route, handler: RouteHandler<object>): Handler {
+  const read = queryReaderOf(route.query);
   return (exchange, request) => {
-    readQuery(exchange.query, [], exchange.problems);
-    if (exchange.problems.length > 0) exchange.malformed();
-    else handler(exchange, request);
+    const query = read(exchange.query, exchange.problems);
+    if (query === undefined) exchange.malformed();
+    else handler(exchange, request, query);
   };
 }
 

@@ -13,11 +13,10 @@ import {
   type Query,
 } from '../../../../audit/query.ts';
 import { readIsoTime, readRangeEnd } from '../../../../platform/config/schema.ts';
-import { LIMITS } from '../../../../platform/limits.ts';
 import { checkName } from '../../../../protocol/field-checks.ts';
 import type { Routing } from '../../../../cluster/routing/routing.ts';
+import type { QueryOf } from '../../../../protocol/openapi/routes.ts';
 import type { Exchange } from '../exchange.ts';
-import { readQuery } from '../request-target.ts';
 
 interface HistoryContext {
   readonly audit: AuditQueries | undefined;
@@ -25,16 +24,20 @@ interface HistoryContext {
   logError(error: unknown, requestId: string): void;
 }
 
+type RangeQuery = QueryOf<'getLockHistory'>;
 type Range = Pick<Query, 'from' | 'to' | 'limit' | 'cursor'>;
 
-const PARAMETERS = ['from', 'to', 'limit', 'cursor'];
 /** The published pattern of cursors has only two numbers, so the log's id is in the upper digits of the first. */
 const GROUPS_PER_LOG = 1e9;
 const NO_LOG =
   'This process keeps no audit log. Start it with --audit, as described in docs/operating/audit.md.';
 
-export function serveHistory(context: HistoryContext, exchange: Exchange, name: Buffer): void {
-  const given = readQuery(exchange.query, PARAMETERS, exchange.problems);
+export function serveHistory(
+  context: HistoryContext,
+  exchange: Exchange,
+  name: Buffer,
+  given: RangeQuery,
+): void {
   const range = readRange(exchange, given);
   const wrongName = checkName(name, 0, name.length);
   if (wrongName !== '') exchange.problem('path/name', wrongName);
@@ -49,11 +52,12 @@ export function serveHistory(context: HistoryContext, exchange: Exchange, name: 
   respond(context, exchange, query, `"name":${JSON.stringify(lock)},`);
 }
 
-export function serveAudit(context: HistoryContext, exchange: Exchange): void {
-  const given = readQuery(exchange.query, ['principal', ...PARAMETERS], exchange.problems);
+export function serveAudit(
+  context: HistoryContext,
+  exchange: Exchange,
+  { principal, ...given }: QueryOf<'getAuditEvents'>,
+): void {
   const range = readRange(exchange, given);
-  const principal = given.get('principal') ?? '';
-  if (principal === '') exchange.problem('query/principal', 'missing: the principal of an API key');
   if (exchange.problems.length > 0) return exchange.malformed();
   if (!exchange.allowed('audit')) return;
   const namespace = namespaceOf(exchange.identity.caller.prefix);
@@ -86,27 +90,17 @@ function render({ events, next, revision }: Found): string {
   return `"events":[${events.join(',')}]${cursor}${reach}`;
 }
 
-function readRange(exchange: Exchange, given: ReadonlyMap<string, string>): Range {
+function readRange(exchange: Exchange, given: RangeQuery): Range {
   const from = readTime(exchange, given, 'from');
   const to = readTime(exchange, given, 'to');
-  const limitText = given.get('limit') ?? String(LIMITS.listLimitDefault);
-  const limit = /^\d{1,4}$/.test(limitText) ? Number(limitText) : 0;
-  if (limit < 1 || limit > LIMITS.listLimitMax)
-    exchange.problem('query/limit', `must be an integer from 1 to ${LIMITS.listLimitMax}`);
-  const cursorText = given.get('cursor');
-  const cursor = cursorText === undefined ? undefined : readCursor(cursorText);
-  if (cursorText !== undefined && cursor === undefined)
-    exchange.problem('query/cursor', 'must be the nextCursor of an earlier response');
+  const { limit } = given;
+  const cursor = given.cursor === undefined ? undefined : readCursor(given.cursor);
   return { ...(from && { from }), ...(to && { to }), limit, ...(cursor && { cursor }) };
 }
 
 /** Returns the time in the format that events use, or undefined if the parameter is missing or invalid. */
-function readTime(
-  exchange: Exchange,
-  given: ReadonlyMap<string, string>,
-  name: 'from' | 'to',
-): string | undefined {
-  const text = given.get(name);
+function readTime(exchange: Exchange, given: RangeQuery, name: 'from' | 'to'): string | undefined {
+  const text = given[name];
   if (text === undefined) return undefined;
   const time = name === 'to' ? readRangeEnd(text) : readIsoTime(text);
   if (time === undefined) exchange.problem(`query/${name}`, 'must be a time such as 2026-12-18T03:12:00Z');
@@ -117,9 +111,7 @@ function writeCursor({ log = 0, group, skip }: LogCursor): string {
   return `${log * GROUPS_PER_LOG + group}-${skip}`;
 }
 
-function readCursor(text: string): LogCursor | undefined {
-  const match = /^(\d{1,14})-(\d{1,9})$/.exec(text);
-  if (match === null) return undefined;
-  const [, position, skip] = match.map(Number);
+function readCursor(text: string): LogCursor {
+  const [position, skip] = text.split('-').map(Number);
   return { log: Math.floor(position / GROUPS_PER_LOG) || undefined, group: position % GROUPS_PER_LOG, skip };
 }

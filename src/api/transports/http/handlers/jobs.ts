@@ -2,20 +2,12 @@
 import type { SeesJob } from '../../../../platform/metrics/jobs.ts';
 import { Kind } from '../../../../platform/op.ts';
 import type { Identity } from '../../../identity/identity.ts';
-import type { Exchange } from '../exchange.ts';
-import { readQuery } from '../request-target.ts';
-import { readLimit } from './listing.ts';
+import type { QueryOf } from '../../../../protocol/openapi/routes.ts';
 import { OneRequest } from './ops.ts';
 
-/** Adds what is wrong with the query to the exchange's problems. */
-export function readJobRequest(exchange: Exchange): OneRequest {
-  const given = readQuery(exchange.query, ['limit', 'cursor'], exchange.problems);
-  const cursor = given.get('cursor');
-  const before = Math.min(Number(cursor ?? 0), Number.MAX_SAFE_INTEGER);
-  if (cursor !== undefined && !/^[1-9]\d{0,15}$/.test(cursor))
-    exchange.problem('query/cursor', 'must be the nextCursor of an earlier response');
+export function jobRequestOf({ limit, cursor }: QueryOf<'getJob'>): OneRequest {
   const request = new OneRequest(Kind.jobGet);
-  request.page = { limit: readLimit(exchange, given), before };
+  request.page = { limit, before: Math.min(Number(cursor ?? 0), Number.MAX_SAFE_INTEGER) };
   return request;
 }
 

@@ -4,8 +4,8 @@ import { checkShards } from '../../../../platform/config/shards.ts';
 import type { ErrorCode } from '../../../../platform/errors.ts';
 import { LIMITS } from '../../../../platform/limits.ts';
 import type { Fields } from '../../../../protocol/json/fields.ts';
+import type { QueryOf } from '../../../../protocol/openapi/routes.ts';
 import type { Exchange } from '../exchange.ts';
-import { readQuery } from '../request-target.ts';
 
 interface WantedShards {
   readonly file: ReturnType<typeof checkShards>;
@@ -47,14 +47,12 @@ type LogError = (error: unknown, requestId: string) => void;
 export function submitShardsStatus(
   operations: ShardOperations,
   exchange: Exchange,
+  { brief }: QueryOf<'getShards'>,
   logError: LogError,
 ): void {
-  const brief = readQuery(exchange.query, ['brief'], exchange.problems).get('brief');
-  if (!['true', 'false', undefined].includes(brief)) exchange.problem('query/brief', 'must be true or false');
-  if (exchange.problems.length > 0) return exchange.malformed();
   if (!exchange.identity.can('operate') && !exchange.identity.can('inspect'))
     return exchange.forbidden(exchange.identity.rejectTo('operate'));
-  settle(exchange, operations.status(brief === 'true'), logError);
+  settle(exchange, operations.status(brief), logError);
 }
 
 export function submitShardCall(
@@ -63,8 +61,6 @@ export function submitShardCall(
   call: ShardCall,
   logError: LogError,
 ): void {
-  readQuery(exchange.query, [], exchange.problems);
-  if (exchange.problems.length > 0) return exchange.malformed();
   const { identity } = exchange;
   if (!identity.can('operate')) return exchange.forbidden(identity.rejectTo('operate'));
   exchange.readBody(LIMITS.shardsBodyBytesMax, (fields) => {
