@@ -363,6 +363,11 @@ export class Held extends Remote {
     return this.send('assertHeld');
   }
 
+  /** Enters and leaves an empty block of the language, which releases it. Go has no such block. */
+  leaveBlock(): Promise<void> {
+    return this.send('leaveBlock');
+  }
+
   /** Waits for the loss signal. Returns the reason. */
   lost(): Promise<string> {
     return this.send('lost');

@@ -103,6 +103,9 @@ const OPS = {
   close: (client, { release, graceMs }) => client.close({ release, graceMs }),
   remaining: (held) => held.remainingMs(),
   assertHeld: (held) => held.assertHeld(),
+  async leaveBlock(held) {
+    await using _ = held;
+  },
   async lost({ signal }) {
     if (!signal.aborted) await once(signal, 'abort');
     return signal.reason.reason ?? signal.reason.code;

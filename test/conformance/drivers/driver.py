@@ -40,6 +40,16 @@ async def call(command: Command, function: Callable[..., Any], *args: Any, **kwa
     return await asyncio.wrap_future(future)
 
 
+def leave_block(held: Any) -> None:
+    with held:
+        pass
+
+
+async def leave_async_block(held: Any) -> None:
+    async with held:
+        pass
+
+
 def open_client(command: Command) -> object:
     key = Path(command["tokenFile"]).read_text if "tokenFile" in command else command.get("apiKey")
     kind = holdfast.AsyncHoldfast if IS_ASYNC else holdfast.Holdfast
@@ -183,6 +193,8 @@ async def perform(command: Command) -> Any:
             return target.remaining() * 1000
         case "assertHeld":
             target.assert_held()
+        case "leaveBlock":
+            await call(command, leave_async_block if IS_ASYNC else leave_block, target)
         case "lost":
             await call(command, target.lost.wait)
             try:

@@ -46,6 +46,38 @@ scenario("a holder changes its lock's TTL and metadata", async ({ client, name }
   expect(await lock.detach()).toMatchObject({ ttlMs: HOUR_MS });
 });
 
+scenario(
+  'a block whose lock was lost fails, and says that it has returned',
+  async ({ client, witness, name }) => {
+    await (await client.acquire(name)).leaveBlock();
+    for (const hold of [() => client.acquire(name), () => client.acquireAll([name, `${name}/other`])]) {
+      const held = await hold();
+      await witness.forceRelease(name, { reason: 'test' });
+      await held.lost();
+      await expect(held.leaveBlock()).rejects.toMatchObject({
+        code: 'lock_lost',
+        reason: 'forced',
+        workReturned: true,
+      });
+    }
+    await untilFree(`${name}/other`);
+  },
+  false,
+  ['TypeScript', 'Python', 'Python with asyncio'],
+);
+
+scenario(
+  'after its connections were dropped, a client lists and renews on new ones',
+  async ({ client, relay, name }) => {
+    const lock = await client.acquire(name);
+    const list = () => client.list({ prefix: name });
+    await Promise.all([list(), list(), list()]);
+    relay.forget();
+    const [listed] = await Promise.all([list(), lock.renew()]);
+    expect(listed).toHaveLength(1);
+  },
+);
+
 scenario('a kept lock outlasts its release and its client', async ({ client, name }) => {
   const lock = await client.acquire(name);
   const group = await client.acquireAll([`${name}/a`, `${name}/b`]);
