@@ -2,6 +2,7 @@ import dev.holdfast.Holdfast;
 import java.time.Clock;
 import java.time.LocalDateTime;
 import java.time.ZoneId;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.TimeUnit;
@@ -17,6 +18,7 @@ class NightlyReport implements DisposableBean {
   private final Clock clock = Clock.system(ZoneId.of("Europe/Berlin"));
   // A standby blocks its thread, and by default Spring has one thread for all scheduled tasks.
   private final ExecutorService executor = Executors.newSingleThreadExecutor();
+  private final CompletableFuture<Void> stop = new CompletableFuture<>();
   private final Holdfast client;
   private LocalDateTime next = schedule.next(LocalDateTime.now(clock).minusHours(12));
 
@@ -30,13 +32,14 @@ class NightlyReport implements DisposableBean {
     var due = next;
     next = schedule.next(due);
     executor.execute(
-        () -> client.lock("report").once(due.toString(), lock -> Reports.send(due, lock)));
+        () -> client.lock("report").once(due.toString(), stop, lock -> Reports.send(due, lock)));
   }
 
   /** Cancels a running report, which another instance then sends. */
   @Override
   public void destroy() throws InterruptedException {
-    executor.shutdownNow();
+    stop.complete(null);
+    executor.shutdown();
     executor.awaitTermination(30, TimeUnit.SECONDS);
   }
 }

@@ -148,10 +148,12 @@ final class Acquiring<T> {
 
   /** Returns false if the acquire has ended instead. */
   private boolean beginAttempt() {
-    if (connection.isClosed() || hasSessionEnded()) {
+    if (connection.isClosedFor(call) || hasSessionEnded()) {
       outcome.settle(
           null,
-          connection.isClosed() ? HoldfastException.closed() : HoldfastException.sessionEnded());
+          connection.isClosedFor(call)
+              ? HoldfastException.closed()
+              : HoldfastException.sessionEnded());
     }
     if (outcome.isSettled()) {
       return false;

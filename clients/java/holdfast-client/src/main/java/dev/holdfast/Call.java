@@ -130,4 +130,9 @@ final class Call {
     }
     return request;
   }
+
+  /** Returns whether this is the acquire of a leadership or a firing. */
+  boolean standsBy() {
+    return fields.containsKey("standby") || fields.containsKey("firing");
+  }
 }

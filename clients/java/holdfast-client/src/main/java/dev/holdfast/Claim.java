@@ -14,7 +14,7 @@ import java.util.function.BiConsumer;
  * <pre>
  * held ─► released or detached
  *   ├─ deadline, "lost" event, 410 ─► lost
- *   └─ the client closes ─► lost, but still renewed for as long as it is in use; a firing goes on
+ *   └─ the client closes ─► lost, but still renewed for as long as it is in use
  * </pre>
  *
  * Any thread may call {@link #msLeft}, {@link #error}, {@link #loss}, {@link #drop} and {@link
@@ -44,7 +44,7 @@ final class Claim {
 
   private volatile boolean isDropped;
   private final Connection connection;
-  private final Thread acquirer;
+  final Thread acquirer;
 
   /** Null unless this is a session. */
   final SessionLocks locks;

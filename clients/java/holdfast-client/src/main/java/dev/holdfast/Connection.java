@@ -95,6 +95,11 @@ final class Connection implements Dialer.Listener {
   private long lockMsLeft = Limits.FOREVER_MS;
   private boolean isClosed;
 
+  /**
+   * Whether a close was called. It ends standbys at once, but other calls only after the firings.
+   */
+  private boolean rejectsStandbys;
+
   Connection(Settings settings, Listener listener) {
     this.settings = settings;
     this.listener = listener;
@@ -129,7 +134,7 @@ final class Connection implements Dialer.Listener {
   }
 
   void submit(Call call, long pauseMs) {
-    if (isClosed && !call.outlivesClose) {
+    if (isClosedFor(call)) {
       finish(call, NO_RESPONSE, HoldfastException.closed());
       return;
     } else if (pauseMs > 0) {
@@ -560,12 +565,25 @@ final class Connection implements Dialer.Listener {
     return isClosed;
   }
 
+  boolean isClosedFor(Call call) {
+    return isClosed ? !call.outlivesClose : rejectsStandbys && call.standsBy();
+  }
+
+  void endStandbys() {
+    rejectsStandbys = true;
+    failClosedCalls();
+  }
+
   void beginClosing() {
     isClosed = true;
-    open.all().stream()
-        .filter(call -> !call.outlivesClose)
-        .forEach(call -> fail(call, HoldfastException.closed()));
+    failClosedCalls();
     listener.failed(HoldfastException.closed());
+  }
+
+  private void failClosedCalls() {
+    open.all().stream()
+        .filter(this::isClosedFor)
+        .forEach(call -> fail(call, HoldfastException.closed()));
   }
 
   /** Lets all threads end. A later release connects again, for as long as it takes. */

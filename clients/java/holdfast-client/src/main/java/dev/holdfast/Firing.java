@@ -2,6 +2,8 @@ package dev.holdfast;
 
 import static dev.holdfast.internal.EventLoop.now;
 
+import java.util.concurrent.CompletableFuture;
+
 /**
  * Runs one firing of a job: an acquire that names the firing, the job, and a release with its
  * outcome. The service keeps the record. It runs on the caller's thread.
@@ -22,7 +24,26 @@ final class Firing {
   }
 
   /** Returns false if another caller has run the firing. */
-  <E extends Exception> boolean run(Job<E> job) throws E {
+  <E extends Exception> boolean run(CompletableFuture<?> stop, Job<E> job) throws E {
+    // Completing this removes the callbacks from the stop, which may outlast many firings.
+    var over = new CompletableFuture<Void>();
+    try (var scope =
+        new InterruptScope(CompletableFuture.anyOf(stop, over).handle((_, _) -> null))) {
+      return takeTurn(stop, job);
+    } catch (Exception e) {
+      boolean isInterrupt =
+          e instanceof InterruptedException
+              || (e instanceof HoldfastException own && own.code().equals("cancelled"));
+      if (isInterrupt && stop.isDone()) {
+        throw HoldfastException.stopped(name, e);
+      }
+      throw e;
+    } finally {
+      over.complete(null);
+    }
+  }
+
+  private <E extends Exception> boolean takeTurn(CompletableFuture<?> stop, Job<E> job) throws E {
     long waitUntil = now() + params.waitMs();
     while (true) {
       Claim claim = acquireUnlessDone(Math.max(0, waitUntil - now()));
@@ -34,7 +55,7 @@ final class Firing {
         // After a pause of this process, the lock may be gone before the job has begun.
         if (claim.msLeft() > 0) {
           claim.grant.outcome = "failed";
-          runToItsEnd(job, lock);
+          runToItsEnd(stop, job, lock);
           recordSuccess(lock);
           return true;
         }
@@ -57,21 +78,32 @@ final class Firing {
   }
 
   /** Throws if the job was told to stop, whatever it has made of that. */
-  private static <E extends Exception> void runToItsEnd(Job<E> job, HeldLock lock) throws E {
-    var watch = new InterruptWatch(lock::signalEnd);
+  private static <E extends Exception> void runToItsEnd(
+      CompletableFuture<?> stop, Job<E> job, HeldLock lock) throws E {
+    var jobs = InterruptScope.JOBS.get();
     try {
+      lock.jobThread = Thread.currentThread();
+      jobs.add(lock);
+      if (stop.isDone() || lock.isCancelled()) {
+        throw HoldfastException.interrupted();
+      }
       job.run(lock);
     } catch (LockLostException e) {
+      if (e.reason().equals("cancelled") && lock.isCancelled()) {
+        throw HoldfastException.interrupted();
+      }
       throw e.workReturned() ? e.passedOn() : e;
     } finally {
-      watch.stop();
-    }
-    if (watch.wasInterrupted()) {
-      Thread.currentThread().interrupt();
+      // The job may have seen its stop before the interrupt came.
+      if (stop.isDone() || lock.isCancelled()) {
+        lock.cancel();
+      }
+      jobs.remove(lock);
+      lock.jobThread = null;
     }
     if (lock.claim.msLeft() == 0) {
       throw lock.claim.error().afterReturn();
-    } else if (watch.wasSignalled() || Thread.currentThread().isInterrupted()) {
+    } else if (lock.isCancelled()) {
       throw HoldfastException.interrupted();
     }
   }

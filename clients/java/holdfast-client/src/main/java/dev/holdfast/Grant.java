@@ -19,6 +19,7 @@ final class Grant {
 
   final boolean hasLockDelay;
   final boolean isFiring;
+  final boolean isLeadership;
   private final boolean wasSentOnce;
 
   /** What each release reports for a firing, or null. Any thread may set it. */
@@ -31,6 +32,7 @@ final class Grant {
     this.session = session;
     this.hasLockDelay = call.fields.get("lockDelayMs") instanceof Long ms && ms > 0;
     this.isFiring = call.fields.containsKey("firing");
+    this.isLeadership = call.fields.containsKey("standby");
     this.wasSentOnce = wasSentOnce;
   }
 

@@ -12,7 +12,7 @@ import java.util.concurrent.CompletableFuture;
  */
 public abstract class Held implements AutoCloseable {
   private final Claims claims;
-  private final LossObservers observers;
+  final LossObservers observers;
 
   Held(List<Claim> all) {
     claims = new Claims(all);
@@ -22,7 +22,8 @@ public abstract class Held implements AutoCloseable {
 
   /**
    * Returns a future that completes with the reason of a loss, before the service lets the lock
-   * expire. It does not complete after a release. Callbacks may block.
+   * expire. It does not complete after a release. The {@code stop} of a firing completes it too.
+   * Callbacks may block.
    *
    * <p>Each call returns a new future. Cancel it to remove its callbacks; other callers are not
    * affected. Keep a reference to a future that you combine with others, as with {@code anyOf}.

@@ -12,6 +12,9 @@ public final class HeldLock extends Held {
   /** Whether a downgrade was sent, so that the lock may be shared by now. */
   volatile boolean mayBeDowngraded;
 
+  /** Null unless the job of a firing is running under this lock. */
+  volatile Thread jobThread;
+
   HeldLock(Claim claim) {
     super(List.of(claim));
     this.claim = claim;
@@ -19,6 +22,43 @@ public final class HeldLock extends Held {
 
   public String name() {
     return claim.grant.name;
+  }
+
+  /** For a firing, it is also zero after its {@code stop}, and on the job's interrupted thread. */
+  @Override
+  public Duration remaining() {
+    Duration remaining = super.remaining();
+    return isCancelled() ? Duration.ZERO : remaining;
+  }
+
+  @Override
+  public void assertHeld() {
+    if (isCancelled() && claim.loss() == null) {
+      throw new LockLostException(name(), "cancelled", null);
+    }
+    super.assertHeld();
+  }
+
+  @Override
+  public InterruptScope interruptOnLoss() {
+    // A second interrupt would cut into the cleanup of a job that was stopped.
+    boolean isJobThread = Thread.currentThread().equals(jobThread);
+    return new InterruptScope(lost(), () -> isJobThread && observers.cancellation != null);
+  }
+
+  /** Makes every check fail from now on. The claim goes on until its job has returned. */
+  void cancel() {
+    observers.cancellation = new LockLostException(name(), "cancelled", null);
+    observers.signal();
+  }
+
+  /**
+   * A library may set the interrupt status for a timeout and clear it again, so it counts only
+   * while it is set, and only on the job's own thread.
+   */
+  boolean isCancelled() {
+    Thread current = Thread.currentThread();
+    return observers.cancellation != null || (current.equals(jobThread) && current.isInterrupted());
   }
 
   /**

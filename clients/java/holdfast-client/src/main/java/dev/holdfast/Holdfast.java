@@ -170,9 +170,8 @@ public final class Holdfast implements AutoCloseable {
 
   /**
    * Like {@link #close(Duration)} with two seconds, but waits only for locks that seem to be in
-   * use: a firing or a re-entrant lock holds it, the holder has checked for a loss, or the lock was
-   * acquired by another thread that is alive. The leases of {@link Lease#expectRelease} get five
-   * seconds.
+   * use: a re-entrant lock holds it, the holder has checked for a loss, or the lock was acquired by
+   * another thread that is alive. The leases of {@link Lease#expectRelease} get five seconds.
    */
   @Override
   public void close() {
@@ -190,6 +189,11 @@ public final class Holdfast implements AutoCloseable {
    * use}. The others are renewed until their holders release them, which does not keep the JVM
    * alive. It waits up to the client's timeout for releases of leases that the service has not
    * confirmed yet.
+   *
+   * <p>All that begins when the last running firing of {@link LockRequest#once} has ended. Until
+   * then, it only ends elections, leaderships and other calls of {@code once}. If {@code grace}
+   * ends first, it returns, and the client finishes closing after the firing. It does not wait for
+   * a firing on the calling thread.
    */
   public void close(Duration grace) {
     keeper.close(true, graceMsOf(grace), graceMsOf(grace), claim -> true);

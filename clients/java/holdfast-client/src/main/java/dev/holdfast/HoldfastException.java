@@ -32,7 +32,7 @@ public class HoldfastException extends RuntimeException implements Cloneable {
 
   /**
    * Returns the service's code, such as "forbidden", or the client's: "lock_lost", "unavailable",
-   * "closed", "server_too_old", or "cancelled" after an interrupt.
+   * "closed", "server_too_old", or "cancelled" after an interrupt or a stop.
    */
   public String code() {
     return code;
@@ -109,6 +109,11 @@ public class HoldfastException extends RuntimeException implements Cloneable {
 
   static HoldfastException closed() {
     return new HoldfastException("closed", "The client was closed", false, null);
+  }
+
+  static HoldfastException stopped(String job, Exception cause) {
+    return new HoldfastException(
+        "cancelled", "The job " + Json.write(job) + " was stopped", false, cause);
   }
 
   static HoldfastException interrupted() {

@@ -1,7 +1,10 @@
 package dev.holdfast;
 
+import java.util.List;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.atomic.AtomicReference;
+import java.util.function.BooleanSupplier;
 
 /** The time during which a loss interrupts a thread. See {@link Held#interruptOnLoss}. */
 public final class InterruptScope implements AutoCloseable {
@@ -12,12 +15,24 @@ public final class InterruptScope implements AutoCloseable {
     CLOSED
   }
 
+  /** The locks of the jobs that run on a thread, the outermost first. */
+  static final ThreadLocal<List<HeldLock>> JOBS =
+      ThreadLocal.withInitial(CopyOnWriteArrayList::new);
+
+  private final List<HeldLock> jobs = JOBS.get();
+  private final int jobsAround = jobs.size();
   private final Thread thread = Thread.currentThread();
   private final AtomicReference<State> state = new AtomicReference<>(State.OPEN);
   private final CompletableFuture<?> trigger;
+  private final BooleanSupplier isRedundant;
 
   InterruptScope(CompletableFuture<?> trigger) {
+    this(trigger, () -> false);
+  }
+
+  InterruptScope(CompletableFuture<?> trigger, BooleanSupplier isRedundant) {
     this.trigger = trigger;
+    this.isRedundant = isRedundant;
     var _ = trigger.thenRun(this::interrupt);
   }
 
@@ -41,13 +56,20 @@ public final class InterruptScope implements AutoCloseable {
   }
 
   private void interrupt() {
-    if (state.compareAndSet(State.OPEN, State.INTERRUPTING)) {
+    if (!isRedundant.getAsBoolean() && state.compareAndSet(State.OPEN, State.INTERRUPTING)) {
       // An interrupt from elsewhere, such as a pool's shutdown, must outlast the scope.
       State next = thread.isInterrupted() ? State.CLOSED : State.INTERRUPTED;
       try {
-        thread.interrupt();
+        // The jobs that run inside this scope are told to stop, even if they swallow the interrupt.
+        if (!jobs.isEmpty()) {
+          jobs.stream().skip(jobsAround).forEach(HeldLock::cancel);
+        }
       } finally {
-        state.set(next);
+        try {
+          thread.interrupt();
+        } finally {
+          state.set(next);
+        }
       }
     }
   }

@@ -8,7 +8,7 @@ import java.nio.channels.spi.AbstractSelector;
 import java.util.Set;
 
 /**
- * Records whether the application has interrupted the current thread, until it is stopped.
+ * Records whether the application has interrupted the thread of a leader.
  *
  * <p>The interrupt status can't tell: blocking methods clear it, and a loss sets it too. But
  * between {@link #begin} and {@link #end}, each interrupt calls a selector's {@link #wakeup} on the
@@ -21,7 +21,6 @@ final class InterruptWatch extends AbstractSelector {
   private final InterruptWatch outer = INNERMOST.get();
   private final Thread thread = Thread.currentThread();
   private volatile boolean wasInterrupted = thread.isInterrupted();
-  private volatile boolean wasSignalled;
   private final Runnable onInterrupt;
 
   /** {@code onInterrupt} runs on the interrupting thread, and must not block. */
@@ -36,17 +35,10 @@ final class InterruptWatch extends AbstractSelector {
     return wasInterrupted;
   }
 
-  /** Returns whether one of the client's threads has interrupted it, to signal a loss. */
-  boolean wasSignalled() {
-    return wasSignalled;
-  }
-
-  /** Ignores a thread that restores its own status. */
+  /** Ignores the signal of a loss, and a thread that restores its own status. */
   @Override
   public Selector wakeup() {
-    if (Daemons.isCurrentThread()) {
-      wasSignalled = true;
-    } else if (!thread.equals(Thread.currentThread())) {
+    if (!Daemons.isCurrentThread() && !thread.equals(Thread.currentThread())) {
       wasInterrupted = true;
       onInterrupt.run();
     }

@@ -4,11 +4,9 @@ package dev.holdfast;
 @FunctionalInterface
 public interface Job<E extends Exception> {
   /**
-   * Does the work. Returning counts as a success, unless the thread was interrupted or the lock was
-   * lost. Work that stops early for another reason must throw. Closing the client lets it finish.
-   *
-   * <p>After the job has used a NIO channel, the client sees only the interrupt status, so restore
-   * that if you catch {@link InterruptedException}.
+   * Does the work. Returning counts as a success, unless the firing was stopped, the lock was lost,
+   * or the thread's interrupt status is set. Work that stops early for another reason must throw.
+   * Closing the client lets it finish.
    */
   void run(HeldLock lock) throws E;
 }

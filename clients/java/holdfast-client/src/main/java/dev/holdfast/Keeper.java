@@ -13,6 +13,7 @@ import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Queue;
+import java.util.SequencedMap;
 import java.util.Set;
 import java.util.concurrent.ConcurrentLinkedQueue;
 import java.util.concurrent.atomic.AtomicLong;
@@ -40,7 +41,13 @@ final class Keeper implements Connection.Listener {
   /** The claims that are renewed, by token. */
   private final Map<String, Claim> claims = new LinkedHashMap<>();
 
-  private final List<Outcome<Void>> closers = new ArrayList<>();
+  /** The claims of the running firings. */
+  private final Set<Claim> firings = new LinkedHashSet<>();
+
+  /** The threads that wait in {@link #close}, the earliest first. */
+  private final SequencedMap<Outcome<Void>, Thread> closers = new LinkedHashMap<>();
+
+  private boolean awaitsFirings;
   private boolean hasClosed;
 
   /** Null unless the client is closing. */
@@ -83,9 +90,15 @@ final class Keeper implements Connection.Listener {
 
   void add(Claim claim) {
     claims.put(claim.grant.token, claim);
+    if (claim.grant.isFiring) {
+      firings.add(claim);
+    }
   }
 
   void remove(Claim claim) {
+    if (firings.remove(claim) && awaitsFirings) {
+      resumeClosing();
+    }
     if (claims.remove(claim.grant.token, claim) && hasClosed && claims.isEmpty()) {
       // This was the last claim that outlasted the close.
       connection.loop.post(this::awaitResponses);
@@ -167,14 +180,19 @@ final class Keeper implements Connection.Listener {
     claims.values().forEach(Claim::recovered);
     longQueues.recovered();
     if (closingStep != null) {
-      connection.loop.cancel(closingTimer);
-      closingTimer = connection.loop.after(0, closingStep);
+      resumeClosing();
     }
+  }
+
+  private void resumeClosing() {
+    connection.loop.cancel(closingTimer);
+    closingTimer = connection.loop.after(0, closingStep);
   }
 
   /** Runs on the caller's thread. A second close waits for the first. */
   void close(boolean release, long graceMs, long leaseGraceMs, Predicate<Claim> isAwaited) {
     Thread closer = Thread.currentThread();
+    long graceUntil = EventLoop.now() + graceMs;
     long leasesUntil = EventLoop.now() + leaseGraceMs;
     long longestMs = Math.max(graceMs, leaseGraceMs) + Limits.FINISH_MS;
     var closed = new Outcome<Void>(connection.settings.giveUpAt() + longestMs);
@@ -184,14 +202,23 @@ final class Keeper implements Connection.Listener {
             closed.settle(null, null);
             return;
           }
-          closers.add(closed);
-          if (closingStep == null) {
-            Runnable next =
+          closers.put(closed, closer);
+          if (awaitsFirings) {
+            resumeClosing();
+          } else if (closingStep == null) {
+            Runnable last =
                 () -> {
-                  endClaims(release, closer);
-                  awaitLeases(closer, leasesUntil);
+                  // A closer that has returned may have acquired locks since, and be using them.
+                  Thread waiting = closers.isEmpty() ? null : closers.firstEntry().getValue();
+                  endClaims(release, waiting);
+                  awaitLeases(waiting, leasesUntil);
                 };
-            awaitHolders(release, graceMs, isAwaited, next);
+            Runnable next = () -> awaitHolders(graceUntil, isAwaited, last);
+            if (release && !firings.isEmpty()) {
+              awaitFirings(graceUntil, next);
+            } else {
+              next.run();
+            }
           }
         };
     connection.loop.post(begin, begin);
@@ -204,15 +231,58 @@ final class Keeper implements Connection.Listener {
     Log.flush(connection.loop);
   }
 
-  /** A running firing gets no signal, unless its lock is left to expire. */
-  private void awaitHolders(
-      boolean release, long graceMs, Predicate<Claim> isAwaited, Runnable next) {
+  /**
+   * Ends elections and standbys. All other calls and locks work until the last firing has ended.
+   */
+  private void awaitFirings(long giveUpAt, Runnable next) {
+    connection.endStandbys();
+    Claim.signalLosses(
+        claims.values().stream().filter(claim -> claim.grant.isLeadership).toList(), "closed");
+    long flushUntil = EventLoop.now() + Limits.FINISH_MS;
+    closingStep =
+        () -> {
+          awaitsFirings = !firings.isEmpty();
+          if (!awaitsFirings) {
+            next.run();
+            return;
+          }
+          // The JVM may exit next, so the releases of the standbys go first.
+          if (!connection.hasCalls() || EventLoop.now() >= flushUntil) {
+            dismissClosers(EventLoop.now() >= giveUpAt);
+          }
+          if (!closers.isEmpty()) {
+            closingTimer = connection.loop.after(Limits.CLOSE_POLL_MS, closingStep);
+          }
+        };
+    closingStep.run();
+  }
+
+  /** Lets closers return although firings run. None waits for a firing on its own thread. */
+  private void dismissClosers(boolean isGraceOver) {
+    for (var closed : List.copyOf(closers.keySet())) {
+      Thread closer = closers.get(closed);
+      if (isGraceOver || firings.stream().allMatch(claim -> claim.acquirer.equals(closer))) {
+        firings.stream().filter(claim -> claim.msLeft() > 0).forEach(Keeper::warnOfFiring);
+        closed.settle(null, null);
+        closers.remove(closed);
+      }
+    }
+  }
+
+  private static void warnOfFiring(Claim claim) {
+    Log.write(
+        Level.WARNING,
+        "The client closes while the job "
+            + Json.write(claim.grant.name)
+            + " is still running. If the JVM exits first, its firing can run again");
+  }
+
+  private void awaitHolders(long giveUpAt, Predicate<Claim> isAwaited, Runnable next) {
     List<Claim> all = List.copyOf(claims.values());
     Queue<Claim> awaited = new ArrayDeque<>(all.stream().filter(isAwaited).toList());
-    Claim.signalLosses(
-        all.stream().filter(claim -> !release || !claim.grant.isFiring).toList(), "closed");
+    Claim.signalLosses(all, "closed");
     connection.beginClosing();
-    poll(() -> anyLeft(awaited, this::isRenewing), EventLoop.now() + graceMs, next);
+    poll(() -> anyLeft(awaited, this::isRenewing), giveUpAt, next);
   }
 
   /** A claim that is in use stays, because releasing it would let a second holder start. */
@@ -232,15 +302,6 @@ final class Keeper implements Connection.Listener {
       }
     }
     unused.forEach(Claim::discardAtClose);
-    for (Claim claim : all) {
-      if (claim.grant.isFiring && claim.msLeft() > 0) {
-        Log.write(
-            Level.WARNING,
-            "The client closes while the job "
-                + Json.write(claim.grant.name)
-                + " is still running. If the JVM exits first, its firing can run again");
-      }
-    }
     if (!claims.isEmpty()) {
       Log.write(
           Level.WARNING,
@@ -279,7 +340,7 @@ final class Keeper implements Connection.Listener {
     }
     hasClosed = true;
     closingStep = null;
-    closers.forEach(closed -> closed.settle(null, null));
+    closers.keySet().forEach(closed -> closed.settle(null, null));
     closers.clear();
   }
 

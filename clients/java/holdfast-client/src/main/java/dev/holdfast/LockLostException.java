@@ -51,7 +51,8 @@ public final class LockLostException extends HoldfastException {
   }
 
   /**
-   * Returns "expired", "forced", "not_held", "session_ended", "closed", "released" or "detached".
+   * Returns "expired", "forced", "not_held", "session_ended", "closed", "cancelled" for a firing,
+   * "released" or "detached".
    */
   public String reason() {
     return reason;

@@ -208,24 +208,43 @@ public final class LockRequest<T extends Held> {
    * for 24 hours, and longer while it is among the job's last 100 firings.
    *
    * <p>The first caller runs the job under this lock. The others wait, by default without a limit,
-   * and return as soon as it has succeeded. If it throws, is interrupted, loses the lock or dies,
-   * the next caller runs it. Firings of one name don't overlap.
+   * and return as soon as it has succeeded. If it throws, returns with its interrupt status set,
+   * loses the lock or dies, the next caller runs it. Firings of one name don't overlap.
    *
    * @return false if another caller has run the firing
    * @throws HoldfastException with the code "not_recorded" if the success can't be recorded. Such a
    *     firing can run again, like one whose process dies right after its job
    */
   public <E extends Exception> boolean once(String key, Job<E> job) throws E {
+    return once(key, new CompletableFuture<Void>(), job);
+  }
+
+  /**
+   * Like {@link #once(String, Job)}, but is cancelled once {@code stop} has completed in any way.
+   * That ends the wait, or interrupts the job once, which has then failed whatever it returns. The
+   * lock's checks, such as {@link Held#assertHeld} and {@link Held#lost}, report it, but the lock
+   * stays held until the job has ended. This call clears that interrupt before it ends.
+   *
+   * @throws HoldfastException with the code "cancelled" after the stop
+   */
+  public <E extends Exception> boolean once(String key, CompletableFuture<?> stop, Job<E> job)
+      throws E {
     Params firing = with("firing", Checks.firing(key)).patientParams();
-    return target.firing(firing).run(requireNonNull(job, "job"));
+    return target.firing(firing).run(requireNonNull(stop, "stop"), requireNonNull(job, "job"));
   }
 
   /**
    * Like {@link #once(String, Job)}, but remembers a success only for {@code keep}: 1 s to 24 h.
    */
   public <E extends Exception> boolean once(String key, Duration keep, Job<E> job) throws E {
+    return once(key, keep, new CompletableFuture<Void>(), job);
+  }
+
+  /** Combines {@link #once(String, Duration, Job)} with a {@code stop}. */
+  public <E extends Exception> boolean once(
+      String key, Duration keep, CompletableFuture<?> stop, Job<E> job) throws E {
     long keepMs = Checks.millis("keep", keep, Limits.TTL_MIN_MS, Limits.TTL_MAX_MS);
-    return with("keepMs", keepMs).once(key, job);
+    return with("keepMs", keepMs).once(key, stop, job);
   }
 
   Message options() {

@@ -45,14 +45,18 @@ final class LossObservers {
   /** All claims of a group may signal. */
   private volatile boolean isSignalled;
 
+  /** Null unless this is the lock of a cancelled firing. It outlasts the release. */
+  volatile LockLostException cancellation;
+
   LossObservers(Claims claims) {
     this.claims = claims;
     ended = new EndFuture(claims);
   }
 
-  /** Returns the loss of the first claim that is lost, or null. */
+  /** Returns the loss of the first claim that is lost, or else the cancellation, or null. */
   LockLostException loss() {
-    return claims.loss();
+    LockLostException loss = claims.loss();
+    return loss == null ? cancellation : loss;
   }
 
   LossFuture add() {

@@ -6,6 +6,7 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.time.Duration;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Semaphore;
 import org.junit.jupiter.api.Test;
 
@@ -13,6 +14,8 @@ import org.junit.jupiter.api.Test;
 class FiringTest extends Scripted {
   private final Semaphore started = new Semaphore(0);
   private final Semaphore mayReturn = new Semaphore(0);
+
+  private final CompletableFuture<Void> stop = new CompletableFuture<>();
 
   private void work() {
     started.release();
@@ -70,12 +73,88 @@ class FiringTest extends Scripted {
   }
 
   @Test
-  void aJobThatSwallowsAnInterruptFails() throws Exception {
-    var firing = call(() -> client.lock("a").once("monday", lock -> sleepUntilInterrupted()));
+  void aStoppedJobFailsEveryCheckAndIsInterruptedOnce() throws Exception {
+    Job<InterruptedException> job =
+        lock -> {
+          try (var scope = lock.interruptOnLoss()) {
+            sleepUntilInterrupted();
+            assertEquals("cancelled", lock.lost().join().reason());
+            // This one would interrupt at once.
+            try (var later = lock.interruptOnLoss()) {
+              assertFalse(Thread.interrupted());
+            }
+            assertFalse(lock.isHeld());
+            assertThrows(LockLostException.class, lock::assertHeld);
+          }
+        };
+    var firing = call(() -> client.lock("a").once("monday", stop, job));
     grantAndStart();
-    firing.thread().interrupt();
+    stop.complete(null);
     confirm("failed");
     assertEquals("cancelled", firing.error().code());
+  }
+
+  @Test
+  void aStopEndsAStandbyAndLeavesNoInterrupt() throws Exception {
+    var standby =
+        call(() -> {
+          var error =
+              assertThrows(
+                  HoldfastException.class, () -> client.lock("a").once("monday", stop, _ -> {}));
+          return error.code() + " " + Thread.interrupted();
+        });
+    server.next("acquire");
+    stop.cancel(false);
+    assertEquals("cancelled false", standby.result());
+  }
+
+  @Test
+  void anInterruptThatTheJobHasHandledIsNoCancellation() throws Exception {
+    Job<RuntimeException> job =
+        lock -> {
+          sleepUntilInterrupted();
+          lock.assertHeld();
+        };
+    var firing = call(() -> client.lock("a").once("monday", stop, job));
+    grantAndStart();
+    firing.thread().interrupt();
+    confirm("succeeded");
+    assertTrue(firing.result());
+  }
+
+  @Test
+  void aJobFailsWhileItsInterruptStatusIsSet() throws Exception {
+    Job<RuntimeException> job =
+        lock -> {
+          work();
+          assertThrows(LockLostException.class, lock::assertHeld);
+        };
+    var firing = call(() -> client.lock("a").once("monday", job));
+    grantAndStart();
+    firing.thread().interrupt();
+    mayReturn.release();
+    confirm("failed");
+    assertEquals("cancelled", firing.error().code());
+  }
+
+  @Test
+  void aCloseDoesNotWaitForTheFiringOnItsOwnThread() throws Exception {
+    var inner = new CompletableFuture<HeldLock>();
+    Job<RuntimeException> job =
+        _ -> {
+          client.close(HOUR);
+          inner.complete(client.lock("b").acquire());
+          inner.join().assertHeld();
+        };
+    var firing = call(() -> client.lock("a").once("monday", job));
+    server.next("acquire").grant(HOUR_MS);
+    server.next("acquire").grant(HOUR_MS);
+    confirm("succeeded");
+    assertTrue(firing.result());
+    assertEquals("closed", inner.join().lost().join().reason());
+    var releasing = run(inner.join()::release);
+    confirm("");
+    assertEquals("lock_lost", releasing.error().code());
   }
 
   @Test

@@ -121,7 +121,10 @@ public final class Driver {
       case "detach" -> Json.read(((HeldLock) target).detach().toJson());
       case "release" -> run(() -> release((Held) target));
       case "downgrade" -> run(((HeldLock) target)::downgrade);
-      case "cancel" -> run(THREADS.get(number("target", 0))::interrupt);
+      case "cancel" ->
+          target instanceof Work work
+              ? work.stop.complete(null)
+              : run(THREADS.get(number("target", 0))::interrupt);
       case "close" -> run(() -> close(client));
       default -> throw new IllegalArgumentException("unknown op " + string("op"));
     };
@@ -182,7 +185,10 @@ public final class Driver {
 
   private boolean once(LockRequest<?> request, Work work) {
     String key = string("key");
-    return has("keepMs") ? request.once(key, duration("keepMs"), work) : request.once(key, work);
+    OBJECTS.put(number("id", 0), work);
+    return has("keepMs")
+        ? request.once(key, duration("keepMs"), work.stop, work)
+        : request.once(key, work.stop, work);
   }
 
   private HeldLock adopt(Holdfast client) {

@@ -8,6 +8,7 @@ import java.util.concurrent.CompletableFuture;
 final class Work implements Job<RuntimeException> {
   final CompletableFuture<HeldLock> started = new CompletableFuture<>();
   final CompletableFuture<Boolean> fails = new CompletableFuture<>();
+  final CompletableFuture<Void> stop = new CompletableFuture<>();
 
   @Override
   public void run(HeldLock lock) {
