@@ -1,6 +1,7 @@
 """Which outcome a firing reports. The suite in test/conformance has the scenarios with real servers."""
 
 import asyncio
+import signal
 import threading
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import suppress
@@ -10,7 +11,7 @@ from typing import Any
 import pytest
 from scripted import PATIENCE, Service
 
-from holdfast import AsyncHoldfast, AsyncLock, Holdfast, HoldfastError, Lock, LockLostError
+from holdfast import AsyncHoldfast, AsyncLock, ClosedError, Holdfast, HoldfastError, Lock, LockLostError
 
 
 def generator(_lock: object) -> Iterator[None]:
@@ -91,8 +92,9 @@ def test_stopped_work_has_failed_even_if_the_event_is_cleared(client: Holdfast, 
         stop.set()
         assert lock.lost.wait(PATIENCE)
         assert lock.ended
-        lock.assert_held()
         stop.clear()
+        lock.renew()
+        assert lock.remaining() == 0
 
     with pytest.raises(HoldfastError, match="cancelled"):
         client.once("job", "monday", work, stop=stop)
@@ -120,6 +122,82 @@ def test_work_that_catches_its_cancellation_has_failed(service: Service, cause: 
 
     asyncio.run(main())
     assert service.next("release")["outcome"] == "failed"
+
+
+def test_a_cancellation_reaches_a_thread_that_outlasts_the_release(service: Service) -> None:
+    async def main() -> AsyncLock:
+        started: asyncio.Future[AsyncLock] = asyncio.get_running_loop().create_future()
+
+        async def work(lock: AsyncLock) -> None:
+            started.set_result(lock)
+            await asyncio.sleep(PATIENCE)
+
+        firing = asyncio.create_task(AsyncHoldfast(service.url).once("job", "monday", work))
+        await started
+        firing.cancel()
+        await asyncio.wait([firing])
+        return await started
+
+    lock = asyncio.run(main())
+    assert service.next("release")["outcome"] == "failed"
+    assert lock.lost
+    with pytest.raises(LockLostError, match="cancelled"):
+        lock.assert_held()
+
+
+@pytest.mark.parametrize("cancels", [0, 2], ids=["by the end of asyncio.run", "twice by the program"])
+def test_work_is_cancelled_once(service: Service, cancels: int) -> None:
+    # asyncio.run cancels its tasks in the order of a set, so one firing could pass by chance.
+    names = [f"job-{i}" for i in range(20)]
+    started, rolled_back = asyncio.Semaphore(0), []
+
+    async def work(lock: AsyncLock) -> None:
+        try:
+            started.release()
+            await asyncio.sleep(PATIENCE)
+        except asyncio.CancelledError:
+            for _ in range(10):
+                await asyncio.sleep(0)
+            rolled_back.append(lock.name)
+            raise
+
+    async def main() -> None:
+        client = AsyncHoldfast(service.url, timeout=PATIENCE)
+        firings = [asyncio.create_task(client.once(name, "monday", work)) for name in names]
+        for _ in names:
+            await started.acquire()
+        for _ in range(cancels):
+            for firing in firings:
+                firing.cancel()
+            await asyncio.sleep(0)
+        if cancels:
+            await asyncio.wait(firings)
+
+    asyncio.run(main())
+    assert sorted(rolled_back) == sorted(names)
+
+
+def test_a_signal_handler_does_not_wait_for_the_firing_that_it_has_paused(
+    client: Holdfast, service: Service
+) -> None:
+    def work(_lock: Lock) -> Lock:
+        signal.raise_signal(signal.SIGUSR1)
+        with pytest.raises(ClosedError):
+            client.once("nested", "monday", lambda _lock: None)
+        inner = client.acquire("inner")
+        inner.assert_held()
+        return inner
+
+    previous = signal.signal(signal.SIGUSR1, lambda *_: client.close(grace=86_400))
+    try:
+        inner = client.once("job", "monday", work).value
+    finally:
+        signal.signal(signal.SIGUSR1, previous)
+    assert service.next("release")["outcome"] == "succeeded"
+    assert inner is not None
+    assert inner.lost.wait(PATIENCE)
+    with pytest.raises(LockLostError, match="closed"):
+        inner.release()
 
 
 def test_work_that_handles_the_error_of_a_task_group_has_succeeded(service: Service) -> None:
@@ -153,7 +231,7 @@ def test_a_block_that_a_close_has_signalled_is_not_kept(client: Holdfast, servic
 
 
 def test_the_value_of_a_nested_call_is_not_reported_as_the_outer_one(client: Holdfast) -> None:
-    inner = client.lock("inner")(lambda: client.close(grace=0))
+    inner = client.lock("inner")(lambda: client.close(release=False))
     with pytest.raises(LockLostError) as caught:
         client.once("job", "monday", lambda _lock: inner())
     assert not caught.value.work_returned

@@ -20,7 +20,7 @@ from ._held import BaseSession, EndFlag, Held, LossFlag, OneLock
 from ._loop import settle
 from ._mailbox import callers_mailbox
 from ._naming import Naming, namer_of
-from ._once import Firing, OnceResult
+from ._once import Firing, OnceResult, is_cancellation
 from ._options import LockOptions, Seconds, name_of, names_of
 from ._stop import Stop, StoppedError, is_stopped, with_stop
 from ._values import Handle, LockState, state_of
@@ -36,21 +36,44 @@ def _cancel_requests() -> int:
     return task.cancelling() if task else 0
 
 
-async def _in_own_task(work: Awaitable[None]) -> None:
-    """Passes a cancellation on to the work, waits for its end, and raises it even if the work has caught it.
+class _WorkEnd(asyncio.Future[None]):
+    """Passes the cancellation of the task that awaits it on to the work, within the call of `cancel`.
+
+    `asyncio.run` cancels both tasks at its end. The work sees these as one only if it doesn't run in between.
+    """
+
+    def __init__(self, work: asyncio.Future[None], cancelled: asyncio.Event) -> None:
+        super().__init__()
+        self._work = work
+        self._was_cancelled = cancelled
+        work.add_done_callback(lambda _work: settle(self, None))
+
+    def cancel(self, msg: Any | None = None) -> bool:
+        if not self.done():
+            self._was_cancelled.set()
+            self._work.cancel(msg)
+        return super().cancel(msg)
+
+
+async def _in_own_task(work: Awaitable[None], cancelled: asyncio.Event) -> None:
+    """Passes the first cancellation on to the work, awaits its end, and raises it even if the work caught it.
 
     Timeouts and task groups inside the work also use cancellations, but those stay in its task.
     """
     task, cancellation = asyncio.ensure_future(work), None
     while not task.done():
         try:
-            await asyncio.wait([task])
+            await (_WorkEnd(task, cancelled) if cancellation is None else asyncio.wait([task]))
         except asyncio.CancelledError as caught:
             caught.__context__, cancellation = cancellation, caught
-            task.cancel(*caught.args)
-    if cancellation is not None and (task.cancelled() or task.exception() is None):
+    if cancellation is None and not task.cancelled():
+        return task.result()
+    # Threads of the work may outlast its task.
+    cancelled.set()
+    failure = None if task.cancelled() else task.exception()
+    if cancellation is not None and (failure is None or is_cancellation(failure)):
         raise cancellation
-    task.result()
+    return task.result()
 
 
 class _LostEvent(LossFlag, asyncio.Event):
@@ -115,8 +138,11 @@ class _Awaiting(Held):
 
     @cached_property
     def lost(self) -> asyncio.Event:
-        """Set, and true, when the lock can't be trusted any more. A release does not set it."""
-        return _LostEvent(self._observed(), None)
+        """Set, and true, when the lock can't be trusted any more. A release does not set it.
+
+        The cancellation of `once` sets it too.
+        """
+        return _LostEvent(self._observed(), self._cancellation())
 
     @cached_property
     def ended(self) -> asyncio.Event:
@@ -411,8 +437,8 @@ class AsyncHoldfast(_Locks, BaseClient):
 
         The first caller runs `work` under the lock `name`. The others wait, by default without a limit, and
         return as soon as it has succeeded. If it raises, loses the lock or dies, the next caller runs it.
-        `work` runs in a task of its own. A loss or the cancellation of this call cancels it, and it has then
-        failed whatever it returns. `close` lets it finish.
+        `work` runs in a task of its own. A loss or the cancellation of this call cancels it once, and it has
+        then failed whatever it returns. Its threads see that in the lock's checks. `close` lets it finish.
         If the success can't be recorded, the error has the code `not_recorded`.
 
         keep: how long a success is remembered. By default 24 hours, and while it is among the job's last 100.
@@ -427,7 +453,8 @@ class AsyncHoldfast(_Locks, BaseClient):
 
         with firing.attempt():
             async with turn as lock:
-                await _in_own_task(run(lock))
+                lock._stop = cancelled = asyncio.Event()
+                await _in_own_task(run(lock), cancelled)
                 firing.succeed(lock)
         return firing.result
 
@@ -474,13 +501,16 @@ class AsyncHoldfast(_Locks, BaseClient):
         """Fails open calls, signals the loss of all locks, waits for their holders, and disconnects.
 
         A lock that is still in use then is renewed until its holder releases it, or the process exits.
-        Running firings of `once` are not cancelled, and may finish.
+
+        All that begins when the last running firing of `once` has ended. Until then, it only ends elections,
+        leaderships and other calls of `once`. If the wait ends first, the client finishes closing after the
+        firing.
 
         release: if False, all locks that are still held after the wait are left to expire instead,
             and running firings are lost too.
         grace: the longest wait. By default 2 seconds for locks in use, and 0 without `release`.
         """
-        for operation in self._close(release, grace):
+        for operation in self._close(release, grace, None):
             await operation.run_async()
 
     async def __aenter__(self) -> Self:

@@ -202,7 +202,7 @@ class BaseClient(Acquirer):
         runtime = _runtime.current()
         core = self._cores.get(runtime) or self._cores.setdefault(runtime, Core(runtime, self._settings))
         # Checked last, so that a close on another thread either is seen here or finds the core.
-        if self._is_closed:
+        if self._is_closed and not core.closing.is_deferred():
             raise ClosedError
         return core
 
@@ -247,12 +247,12 @@ class BaseClient(Acquirer):
         core = self._core()
         return Operation(core.runtime, partial(core.http, forced, given), nothing_to_undo)
 
-    def _close(self, release: bool, grace: Seconds | None) -> list[Operation]:
+    def _close(self, release: bool, grace: Seconds | None, blocked_thread: int | None) -> list[Operation]:
         seconds = None if grace is None else seconds_of("grace", grace, 0, limits.GRACE_MAX)
-        arguments = boolean_of("release", release), seconds
+        arguments = boolean_of("release", release), seconds, blocked_thread
         self._is_closed = True
         return [
-            Operation(core.runtime, partial(in_task, partial(core.close, *arguments)), None)
+            Operation(core.runtime, partial(in_task, partial(core.closing.close, *arguments)), None)
             for core in _living(self._cores)
         ]
 

@@ -75,6 +75,7 @@ class Claim:
     pending_ttl_ms: float = math.inf
     # Whether the service has confirmed the keep, which proves that the claim held until then.
     is_kept = False
+    is_leadership = False
     # For a firing: what its release reports, and the call that records its success.
     outcome: str | None = None
     instead_of_release: Work[None] | None = None

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from functools import partial
 
 from . import _limits as limits
 from ._acquires import Acquires
 from ._blocks import Entry
 from ._call import Call
 from ._claim import Claim, Grant
+from ._closing import Closing
 from ._connection import Connection
 from ._dialer import Settings
 from ._errors import ClosedError, HoldfastError, UnavailableError, error_of, lost_error
@@ -20,7 +22,7 @@ from ._keeper import Keeper
 from ._loop import now
 from ._options import Adoption, Params
 from ._runtime import Runtime
-from ._session import BoundClaim, SessionClaim
+from ._session import SessionClaim
 from ._tokens import Tokens
 from ._values import Message
 from ._watch import Watches
@@ -32,10 +34,9 @@ class Core:
         self.connection = Connection(runtime, settings, self)
         self._settings = settings
         self._tokens = Tokens()
-        self._closing: asyncio.Task[None] | None = None
-        self._lingering: asyncio.Task[None] | None = None
         self._keeper: Keeper[Claim] = Keeper(self.connection)
         self._acquires = Acquires(self._keeper, self._tokens)
+        self.closing = Closing(self._keeper, self._acquires)
         self.watches = Watches(self.connection)
 
     # ---- acquiring
@@ -43,7 +44,13 @@ class Core:
     async def acquire(
         self, name: str, params: Params, session: SessionClaim | None, entry: Entry | None
     ) -> Claim:
-        return await self._acquires.acquire(name, params, session, entry)
+        if "standby" not in params.fields and "firing" not in params.fields:
+            return await self._acquires.acquire(name, params, session, entry)
+        claim = await self.closing.unless_closed(
+            partial(self._acquires.acquire, name, params, session, entry)
+        )
+        claim.is_leadership = "standby" in params.fields
+        return claim
 
     async def acquire_all(
         self, names: list[str], params: Params, session: SessionClaim | None, entry: Entry | None
@@ -117,68 +124,6 @@ class Core:
 
     async def http(self, forced: str | None, query: str) -> Message:
         return await in_task(HttpCall(self.connection, self._settings, forced, query).run)
-
-    # ---- closing
-
-    async def close(self, release: bool, grace: float | None) -> None:
-        """For an asyncio task."""
-        self._closing = self._closing or asyncio.create_task(self._close(release, grace))
-        await self._closing
-
-    async def _close(self, release: bool, grace: float | None) -> None:
-        give_up_at = now() + ((limits.GRACE if release else 0.0) if grace is None else grace)
-        self.connection.begin_closing()
-        self._acquires.close()
-        self.release_left()
-        # A session comes after its locks.
-        claims = sorted(self._keeper.held.values(), key=lambda claim: isinstance(claim, SessionClaim))
-        # A running firing goes on as before, unless its lock is left to expire.
-        firings = {claim for claim in claims if release and claim.is_firing}
-        for claim in claims:
-            claim.is_in_grace = claim not in firings and claim.end("closed")
-
-        def is_renewed(claim: Claim) -> bool:
-            return claim.is_in_grace or (claim in firings and self._keeper.holds(claim))
-
-        awaited = [claim for claim in claims if grace is not None or claim.is_in_use()]
-        while (awaited or self._keeper.finishing) and now() < give_up_at:
-            if not awaited or is_renewed(awaited[-1]):
-                await asyncio.sleep(limits.POLL)
-            else:
-                awaited.pop()
-        self.release_left()
-        needed = {claim for claim in claims if release and is_renewed(claim) and claim.is_in_use()}
-        for claim in firings & needed:
-            self.runtime.log.warning(
-                f"The client has closed while the job {claim.name!r} is still running. "
-                "If the process exits first, its firing can run again"
-            )
-        # These sessions last only for as long as one of their locks is in use.
-        sessions = {claim.session for claim in needed if isinstance(claim, BoundClaim)} - needed
-        for claim in claims:
-            if claim in needed or claim in sessions:
-                continue
-            # The end of a session releases all its locks with one request, but starts their lock delays.
-            is_covered = (
-                isinstance(claim, BoundClaim) and not claim.has_lock_delay and claim.session not in sessions
-            )
-            if release and not claim.is_left and not is_covered:
-                claim.discard()
-            claim.stop()
-        if needed or self._keeper.finishing:
-            self._lingering = self.runtime.spawn(self._linger(sessions))
-            await self.connection.flush()
-        else:
-            await self.connection.close()
-
-    async def _linger(self, sessions: set[SessionClaim]) -> None:
-        """Stays connected until the holders of the locks in use have released or lost them."""
-        while self._keeper.held or self._keeper.finishing:
-            await asyncio.sleep(limits.TICK)
-            for session in [session for session in sessions if not session.claims]:
-                sessions.remove(session)
-                session.discard()
-        await self.connection.close()
 
     # ---- called by the connection
 

@@ -51,7 +51,10 @@ class LockLostError(HoldfastError):
     code = "lock_lost"
     name: str = ""
     reason: str = ""
-    """`expired`, `forced`, `not_held`, `session_ended`, `closed`, `forked`, `released` or `detached`."""
+    """`expired`, `forced`, `not_held`, `session_ended`, `closed`, `forked`, `released` or `detached`.
+
+    The lock of a cancelled firing reports `cancelled`.
+    """
     work_returned: bool = False
     """Whether the work of `once` or a decorated function has returned. Its effects may then stand."""
     value: object = None

@@ -13,7 +13,7 @@ from ._base import Acquirer, BaseClient, Operation, nothing_to_undo
 from ._blocks import Entry
 from ._claim import Claim
 from ._core import Core
-from ._errors import HoldfastError, LockLostError, contexts_of, session_bound
+from ._errors import HoldfastError, LockLostError, contexts_of, lost_error, session_bound
 from ._group import Group
 from ._group_acquire import release_all
 from ._mailbox import Topic
@@ -101,12 +101,19 @@ class Held:
 
     def remaining(self) -> float:
         """Seconds for which the lock can be trusted without another renewal. 0 if it is not held."""
-        return self._observed().remaining()
+        left = self._observed().remaining()
+        return 0.0 if is_stopped(self._cancellation()) else left
 
     def assert_held(self) -> None:
-        """Raises `LockLostError` unless the lock can be trusted now."""
+        """Raises `LockLostError` unless the lock can be trusted now, and its firing is not cancelled."""
         self._observed()
+        if is_stopped(self._cancellation()) and not self._is_lost():
+            raise lost_error(self._claims[0].name, "cancelled")
         self._check()
+
+    def _cancellation(self) -> Stop | None:
+        """The stop of a campaign sets only `ended`, but that of a firing fails every check."""
+        return self._stop if self._claims[0].is_firing else None
 
     def _check(self) -> None:
         if error := self._state.error():
@@ -191,7 +198,7 @@ class OneLock(Held):
         if isinstance(claim, BoundClaim):
             raise session_bound("detached")
         if not claim.end("detached"):
-            self.assert_held()
+            self._check()
         # A shorter TTL that the holder has asked for applies even without a response.
         ttl_ms = int(min(claim.ttl_ms, claim.pending_ttl_ms))
         handle = Handle(

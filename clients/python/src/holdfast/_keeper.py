@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import math
 import time
 from typing import Protocol
@@ -41,6 +42,9 @@ class Keeper[C: Kept]:
         # the runtime's thread, so the ticks check them in rotation. Any thread may add to this set.
         self.polled: set[C] = set()
         self._rotation: list[C] = []
+        # The claims of the running firings, with the threads that have called `once`.
+        self.firings: dict[C, int] = {}
+        self.has_no_firings = asyncio.Event()
         # How many claims are recording that their work is done. A closing client waits for them.
         self.finishing = 0
         # The least that the wall clock has been ahead of `now()` since the deadlines were computed.
@@ -49,7 +53,13 @@ class Keeper[C: Kept]:
     def holds(self, claim: C) -> bool:
         return self.held.get(claim.token) is claim
 
+    def add_firing(self, claim: C, thread: int) -> None:
+        self.has_no_firings.clear()
+        self.firings[claim] = thread
+
     def drop(self, claim: C) -> None:
+        if self.firings.pop(claim, None) is not None and not self.firings:
+            self.has_no_firings.set()
         self.fresh.discard(claim)
         self.polled.discard(claim)
         if self.holds(claim):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import inspect
 import math
 import re
+import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -74,6 +75,7 @@ class Firing[R]:
         self._stop = None if stop is None else _Latch(stop)
         self._check_stop()
         self._core = client._core()
+        self._thread = threading.get_ident()
         self.returned: Returned[R] = Returned()
         self.result: OnceResult[R] = OnceResult(ran=False)
         self._failure: HoldfastError | None = None
@@ -95,7 +97,9 @@ class Firing[R]:
             return
         except StoppedError:
             raise self._cancelled() from None
-        except LockLostError:
+        except LockLostError as error:
+            if is_cancellation(error) and is_stopped(self._stop):
+                raise self._cancelled() from error
             # Once the record was tried, a later loss of the job's lock changes nothing.
             if not self.result.ran and self._failure is None:
                 raise
@@ -114,7 +118,7 @@ class Firing[R]:
             raise TypeError("work has returned a coroutine, which has not run: await it, with AsyncHoldfast")
         if is_generator(value):
             raise TypeError("work has returned a generator, which has not run: iterate over it in work")
-        lock.assert_held()
+        lock._check()
         self._check_stop()
         claim = lock._claims[0]
         claim.instead_of_release = partial(self._record_success, claim, value)
@@ -134,6 +138,7 @@ class Firing[R]:
                 raise _DoneError from None
             raise
         claim.outcome = "failed"
+        claim.keeper.add_firing(claim, self._thread)
         return claim
 
     async def _record_success(self, claim: Claim, value: R) -> None:
@@ -151,6 +156,11 @@ class Firing[R]:
             self._failure.code, self._failure.__cause__ = "not_recorded", error
             if error.retryable:
                 connection.abandon(call.request, limits.RELEASE_RETRY)
+
+
+def is_cancellation(error: BaseException | None) -> bool:
+    """Whether a check of a cancelled firing has raised the error."""
+    return isinstance(error, LockLostError) and error.reason == "cancelled"
 
 
 def _key_of(key: object) -> str:

@@ -50,7 +50,7 @@ class _Blocking(Held):
 
         The `stop` of `once` sets it too.
         """
-        return _LostEvent(self._observed(), self._stop if self._claims[0].is_firing else None)
+        return _LostEvent(self._observed(), self._cancellation())
 
     @cached_property
     def ended(self) -> threading.Event:
@@ -366,8 +366,8 @@ class Holdfast(_Locks, BaseClient):
         generator or coroutine raises `TypeError`, because a call would not run its body.
 
         keep: how long a success is remembered. By default 24 hours, and while it is among the job's last 100.
-        stop: an event that cancels the call, which raises an error with the code `cancelled`. It sets the
-            lock's `lost` and `ended`, and the lock stays held until `work` has returned.
+        stop: an event that cancels the call, which raises an error with the code `cancelled`. The lock's
+            checks, such as `lost` and `assert_held`, report it, but it stays held until `work` has returned.
         """
         firing: Firing[R] = Firing(self, name, key, work, options, stop)
         turn: LockContext[Lock] = LockContext(
@@ -426,13 +426,16 @@ class Holdfast(_Locks, BaseClient):
         """Fails open calls, signals the loss of all locks, waits for their holders, and disconnects.
 
         A lock that is still in use then is renewed until its holder releases it, or the process exits.
-        Running firings of `once` get no signal, and may finish.
+
+        All that begins when the last running firing of `once` has ended. Until then, it only ends elections,
+        leaderships and other calls of `once`. If the wait ends first, the client finishes closing after the
+        firing. It does not wait for a firing on the calling thread, as in a signal handler.
 
         release: if False, all locks that are still held after the wait are left to expire instead,
             and running firings are lost too.
         grace: the longest wait. By default 2 seconds for locks in use, and 0 without `release`.
         """
-        for operation in self._close(release, grace):
+        for operation in self._close(release, grace, threading.get_ident()):
             operation.run()
 
     def __enter__(self) -> Self:
