@@ -44,7 +44,7 @@ type Error struct {
 	Holder      *Holder
 	QueueLength int
 	// Reason says why a lock is not held: "expired", "forced", "not_held", "session_ended", "closed",
-	// "released" or "detached".
+	// "released", "detached", or "cancelled" for a firing.
 	Reason string
 	// WorkReturned says that the work of [Client.Once] returned nil, but its lock was lost. Its effects may stand.
 	WorkReturned bool

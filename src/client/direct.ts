@@ -98,6 +98,10 @@ export class DirectConnections implements Connections {
     for (const one of this.#all) one.flush();
   }
 
+  endStandbys(): void {
+    for (const one of this.#all) one.endStandbys();
+  }
+
   beginClosing(): void {
     this.#isClosing = true;
     this.#pause?.cancel();

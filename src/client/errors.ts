@@ -90,10 +90,11 @@ export class WaitTimeoutError extends LockHeldError {
  * Why a lock was lost: its time passed without a renewal (`expired`), an
  * administrator released it (`forced`), its session ended (`session_ended`),
  * the service does not know the claim any more (`not_held`), the client was closed
- * (`closed`), or the program itself released it (`released`) or handed it over (`detached`).
+ * (`closed`), or the program itself released it (`released`), handed it over (`detached`)
+ * or cancelled its firing (`cancelled`).
  */
 export type LossReason =
-  'expired' | 'forced' | 'session_ended' | 'not_held' | 'closed' | 'released' | 'detached';
+  'expired' | 'forced' | 'session_ended' | 'not_held' | 'closed' | 'released' | 'detached' | 'cancelled';
 
 /** The lock was lost, or can't be trusted any more (`lock_lost`). */
 export class LockLostError extends HoldfastError {

@@ -343,7 +343,11 @@ export class Holdfast extends Locks implements AsyncDisposable {
   /**
    * Aborts the signals of all held locks and sessions, gives their holders time to release them, and releases
    * those that are not in use. A lock that is still in use is renewed until its holder releases it, but it
-   * does not keep the process alive. Running firings of `once` get no signal, and may finish.
+   * does not keep the process alive.
+   *
+   * All that begins when the last running firing of `once` has ended. Until then, it only ends elections,
+   * leaderships and other calls of `once`. If the grace period ends first, it returns, and the client finishes
+   * closing after the firing.
    */
   close(options?: CloseOptions): Promise<void> {
     // When `close` is used as a listener, its argument is a signal name or an event.

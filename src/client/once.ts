@@ -1,7 +1,7 @@
 /** Runs one firing of a job once. The acquire names the firing, and the release carries its outcome. */
 import { offAbort, onAbort } from './aborts.ts';
 import { type AcquireOptions, FIRING } from './acquire-options.ts';
-import { badRequest, HoldfastError } from './errors.ts';
+import { badRequest, HoldfastError, LockLostError } from './errors.ts';
 import { NAME_CHARACTERS_MAX, TTL_MS_MAX, TTL_MS_MIN } from './limits.ts';
 import { releaseQuietly, withValue } from './locks/disposal.ts';
 import type { HeldLock } from './locks/held-lock.ts';
@@ -20,8 +20,9 @@ export interface OnceOptions extends Omit<AcquireOptions, 'mode' | 'limit' | 'pe
    */
   readonly keepMs?: number | undefined;
   /**
-   * Cancels the call, which rejects with the signal's reason. Running work is told through `lock.signal`, keeps the
-   * lock until it returns, and has failed whatever it returns. To limit only the wait, use `waitMs`.
+   * Cancels the call, which rejects with the signal's reason. Running work is told through `lock.signal` and
+   * `assertHeld`, keeps the lock until it returns, and has failed whatever it returns.
+   * To limit only the wait, use `waitMs`.
    */
   readonly signal?: AbortSignal | undefined;
 }
@@ -88,6 +89,7 @@ async function runToEnd<T>(work: Work<T>, lock: HeldLock, cancel: AbortSignal | 
   try {
     value = await work(lock);
   } catch (error) {
+    if (error instanceof LockLostError && error.reason === 'cancelled') cancel?.throwIfAborted();
     throw lossOr(error, lock);
   } finally {
     offAbort(cancel, cancelling);

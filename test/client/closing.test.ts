@@ -51,6 +51,53 @@ describe.each(Object.entries(TRANSPORTS))('over %s', (_, transport) => {
     expect(stage.machine.openHandles).toBe(0);
   });
 
+  test('one grace period covers the waits for a firing and for the other holders', async () => {
+    const stage = new Stage({ transport });
+    const { holdfast, world } = stage;
+    const { signal } = await stage.acquire(TTL_MS);
+    const firing = holdfast.once('job', 'monday', {}, () => world.pause(7_000).then(() => signal.aborted));
+    await stage.pass(1_000);
+    let isClosed = false;
+    void holdfast.close({ graceMs: 10_000 }).then(() => (isClosed = true));
+    await stage.pass(9_000);
+    expect([await firing, signal.aborted, isClosed]).toEqual([{ ran: true, value: false }, true, false]);
+    await stage.pass(1_600);
+    expect(isClosed).toBe(true);
+  });
+
+  test.each(['client', 'session'])(
+    "a %s's leadership is renewed while a firing outlasts close",
+    async (of) => {
+      const stage = new Stage({ transport });
+      const { holdfast, service, world } = stage;
+      const source = of === 'client' ? holdfast : await settled(world, holdfast.session({ ttlMs: TTL_MS }));
+      const leadership = await settled(world, source.elect('lock', of === 'client' ? { ttlMs: TTL_MS } : {}));
+      const { ended } = leadership;
+      const firing = holdfast.once('job', 'monday', {}, async () => {
+        await world.pause(6 * TTL_MS);
+        return source.using('inner', {}, () => 7);
+      });
+      await stage.pass(1_000);
+      await settled(world, holdfast.close());
+      await stage.pass(3 * TTL_MS);
+      expect([ended.aborted, service.holderOf('lock') !== undefined]).toEqual([true, true]);
+      expect(await stage.errorOf(leadership.release())).toMatchObject({ reason: 'closed' });
+      expect(await settled(world, firing)).toEqual({ ran: true, value: 7 });
+      await stage.pass(1_000);
+      expect([service.heldLocks(), stage.machine.openHandles]).toEqual([[], 0]);
+    },
+  );
+
+  test('work that stops at a check of its cancelled firing rejects with the reason', async () => {
+    const [stage, stop] = [new Stage({ transport }), new AbortController()];
+    const firing = stage.holdfast.once('job', 'monday', { signal: stop.signal }, (lock) => {
+      stop.abort(new Error('stopped'));
+      lock.assertHeld();
+      throw new Error('the check has passed');
+    });
+    expect(await stage.errorOf(firing)).toBe(stop.signal.reason);
+  });
+
   test('a firing that is cut off after close is lost before its claim expires', async () => {
     const stage = new Stage({ transport });
     const firing = stage.holdfast.once('lock', 'monday', { ttlMs: TTL_MS }, async ({ signal }) => {

@@ -31,12 +31,15 @@ export abstract class Claim implements Kept {
   readonly due: Entry<Kept> = new Entry(this);
   deadline = 0;
   readonly isFiring: boolean;
+  readonly isLeadership: boolean;
   isInUse: boolean;
   /** How many calls of `using` are working under the lock. */
   users = 0;
   mayBeDowngraded = false;
   /** Whether the holder has ended it, or has been thrown its loss. A release by `close` does not count. */
   isEndKnown = false;
+  /** Why the caller has cancelled the firing. Only the holder's checks report it. */
+  cancellation: unknown;
   events: EventTarget | undefined;
   /** Tells a group or a leadership that the deadline or the state has changed. */
   changed: ((claim: Claim) => void) | undefined;
@@ -50,8 +53,6 @@ export abstract class Claim implements Kept {
   #loss: LockLostError | undefined;
   #release: Promise<void> | undefined;
   #signal: AbortSignal | undefined;
-  /** Why the caller has cancelled the firing. */
-  #cancellation: unknown;
   #isDangerDue = false;
 
   constructor(keeper: Keeper, { name, token, params }: Call) {
@@ -59,6 +60,7 @@ export abstract class Claim implements Kept {
     this.name = name;
     this.token = token;
     this.isInUse = this.isFiring = params.firing !== '';
+    this.isLeadership = params.standby;
     this.#releaseParams = this.isFiring ? FAILED : PLAIN_PARAMS;
     this.serial = keeper.add(this);
   }
@@ -106,13 +108,13 @@ export abstract class Claim implements Kept {
   get signal(): AbortSignal {
     this.isInUse = true;
     return refresh(
-      (this.#signal ??= lossSignal(() => (this.leftMs() === 0 && this.loss) || this.#cancellation)),
+      (this.#signal ??= lossSignal(() => (this.leftMs() === 0 && this.loss) || this.cancellation)),
     );
   }
 
   /** Tells the work to stop. The claim goes on, so that the next holder does not start before it has. */
   cancel(reason: unknown): void {
-    this.#cancellation = reason || true;
+    this.cancellation = reason || true;
     if (this.#signal) refresh(this.#signal);
   }
 

@@ -1,10 +1,11 @@
 /**
  * Closes a client without handing on a lock whose work is still running.
  *
- *   calls fail, signals abort ─► grace: holders release or keep ─► unused locks are released, `close` returns
- *     ─► locks in use are renewed until their holders release them ─► disconnected
+ *   standbys and leaderships end ─► running firings finish ─► calls fail, signals abort ─► holders release or keep
+ *     ─► unused locks are released ─► locks in use are renewed until their holders release them ─► disconnected
  *
- * A running firing is awaited like any lock in use, but it is not lost: it renews itself as before.
+ * One grace period covers the waits for firings and for holders. When it ends, `close` returns, and the remaining
+ * steps follow in the background.
  * After the grace period, nothing here keeps the process alive.
  */
 import { Multimap } from '../collections/multimap.ts';
@@ -13,6 +14,7 @@ import type { Host } from '../transport/host.ts';
 import { GRACE_MS, TTL_MS } from '../limits.ts';
 import { BackgroundCall, type Call, FinalCall } from '../transport/call.ts';
 import type { Connections } from '../transport/connection.ts';
+import type { Timer } from '../timers.ts';
 
 export interface CloseOptions {
   /**
@@ -21,8 +23,8 @@ export interface CloseOptions {
    */
   readonly release?: boolean | undefined;
   /**
-   * How long `close` waits for firings to finish, and for other holders to stop their work and release:
-   * 0–86,400,000 ms. By default it waits 2,000 ms, and only for locks that are in use: those inside `using` or
+   * How long `close` waits for firings to finish, and then for other holders to stop their work and release:
+   * 0–86,400,000 ms for both. By default it waits 2,000 ms, and only for locks that are in use: those inside `using` or
    * `once`, and those whose holder has ever checked for a loss. With `release: false` the default is 0.
    */
   readonly graceMs?: number | undefined;
@@ -37,6 +39,7 @@ export interface Closable {
   /** Whether work runs under the lock in `using`, or its holder has ever checked for a loss. */
   readonly isInUse: boolean;
   readonly isFiring: boolean;
+  readonly isLeadership: boolean;
   readonly isLostToClose: boolean;
   readonly isReleased: boolean;
   /** Whether the end of its session is as good as a release. */
@@ -46,12 +49,32 @@ export interface Closable {
   release(): Promise<void>;
 }
 
+/** What a close needs of the `Keeper`. @internal */
+interface Client {
+  readonly host: Host;
+  readonly connection: Connections;
+  readonly firings: ReadonlySet<Closable>;
+  /** The claims whose keep or outcome is on its way to the service. */
+  readonly recording: ReadonlySet<Closable>;
+  /** Each session comes after its locks, so that they are lost as `closed` too. */
+  held(): Closable[];
+  loseToClose(locks: readonly Closable[]): void;
+}
+
 /** @internal */
 export class Closing {
-  readonly done: Promise<void>;
+  done!: Promise<void>;
   isGraceOver = false;
+  readonly #client: Client;
+  readonly #options: CloseOptions;
   readonly #host: Host;
   readonly #connection: Connections;
+  /** Runs until the grace period ends. */
+  #timer: Timer | undefined;
+  /** Set while firings run: they and the leaderships, and the function that lets `close` return. */
+  #deferred: { readonly held: Closable[]; readonly resolve: (done: Promise<void>) => void } | undefined;
+  /** The short wait for releases of a `close` that returns before the firings have ended. */
+  #flushed: Promise<void> | undefined;
   /** The locks whose holders have yet to release them, by the claims that renew them and by their own tokens. */
   readonly #awaited = new Multimap<Closable['renewer'], Closable>();
   readonly #byToken = new Map<string, Closable>();
@@ -59,20 +82,36 @@ export class Closing {
   #emptied: (() => void) | undefined;
   #stopRenewing: (() => void) | undefined;
 
-  /**
-   * The caller must signal the losses among `held` in the same turn.
-   * @param recording the claims whose keep or outcome is on its way to the service
-   */
-  constructor(
-    host: Host,
-    connection: Connections,
-    held: readonly Closable[],
-    recording: ReadonlySet<Closable>,
-    options: CloseOptions,
-  ) {
-    this.#host = host;
-    this.#connection = connection;
-    this.done = Promise.resolve().then(() => this.#run(held, recording, options));
+  constructor(client: Client, options: CloseOptions) {
+    this.#client = client;
+    this.#options = options;
+    this.#host = client.host;
+    this.#connection = client.connection;
+  }
+
+  begin(): void {
+    const { release, graceMs } = this.#options;
+    const { firings } = this.#client;
+    const waitMs = graceMs ?? (release === false ? 0 : GRACE_MS);
+    if (waitMs > 0) this.#timer = (this.#host.afterGrace ?? this.#host.after)(waitMs, () => this.#endGrace());
+    if (release === false || firings.size === 0) return this.#endCalls([]);
+    const leaderships = this.#client.held().filter((lock) => lock.isLeadership);
+    this.done = new Promise((resolve) => (this.#deferred = { held: [...firings, ...leaderships], resolve }));
+    for (const lock of leaderships) this.#await(lock);
+    this.#connection.endStandbys();
+    this.#client.loseToClose(leaderships);
+    this.#renew();
+    if (waitMs === 0) this.#endGrace();
+  }
+
+  /** Goes on with a close that has waited for this. */
+  firingsEnded(): void {
+    if (!this.#deferred) return;
+    const { held, resolve } = this.#deferred;
+    this.#deferred = undefined;
+    this.isGraceOver = false;
+    this.#endCalls(held);
+    resolve(this.done);
   }
 
   /** Whether the service still holds the lock for its holder, as far as the client knows. */
@@ -92,33 +131,54 @@ export class Closing {
       // A session that only served its locks ends with the last one.
       if (!this.#awaited.has(renewer)) {
         this.#byToken.delete(renewer.token);
-        if (this.isGraceOver) void renewer.release();
+        if (this.isGraceOver && !this.#deferred) void renewer.release();
       }
     }
     if (this.#awaited.size === 0) this.#emptied?.();
   }
 
-  async #run(
-    held: readonly Closable[],
-    recording: ReadonlySet<Closable>,
-    { release, graceMs }: CloseOptions,
-  ): Promise<void> {
-    const waitMs = graceMs ?? (release === false ? 0 : GRACE_MS);
+  #endGrace(): void {
+    this.#timer = undefined;
+    if (!this.#deferred) return this.#emptied?.();
+    this.isGraceOver = true;
+    this.#renew();
+    for (const { name } of this.#client.firings) this.#host.warn?.(stillRunning(name));
+    this.#deferred.resolve((this.#flushed = this.#connection.drain()));
+  }
+
+  /** @param ended the locks that have ended since `close` was called, whose holders may not have released them */
+  #endCalls(ended: readonly Closable[]): void {
+    const held = this.#client.held();
+    this.done = Promise.resolve().then(() => this.#run([...ended, ...held]));
+    this.#connection.beginClosing();
+    this.#client.loseToClose(held);
+  }
+
+  async #run(held: readonly Closable[]): Promise<void> {
+    const { release, graceMs } = this.#options;
+    const { recording } = this.#client;
     const awaitOnly = (isAwaited: (lock: Closable) => boolean): void => {
       for (const renewer of this.#awaited.keys()) this.#drop(renewer);
       for (const lock of [...held.filter((one) => !one.isReleased && isAwaited(one)), ...recording])
         this.#await(lock);
     };
     awaitOnly((lock) => lock.isInUse || Boolean(graceMs));
-    if (waitMs > 0) await this.#grace(waitMs);
+    if (this.#timer && this.#awaited.size > 0) {
+      this.#renew();
+      await new Promise<void>((resolve) => (this.#emptied = resolve));
+    }
+    this.#timer?.cancel();
+    this.#stopRenewing?.();
     // Work may watch only its session's signal.
     awaitOnly(({ isInUse, renewer }) => isInUse || (renewer.isInUse && !renewer.isReleased));
     this.isGraceOver = true;
-    for (const { name, isFiring, isLostToClose, isReleased } of held)
-      if (isFiring && !isLostToClose && !isReleased) this.#host.warn?.(stillRunning(name));
     if (release === false) for (const renewer of this.#awaited.keys()) this.#drop(renewer);
     else for (const lock of held) if (this.#isLeftOver(lock)) void lock.release();
-    if (this.#awaited.size === 0) return this.#connection.finish();
+    if (this.#awaited.size === 0) {
+      // A wait that began earlier would end too soon for these releases.
+      if (this.#flushed) await this.#flushed;
+      return this.#connection.finish();
+    }
     this.#emptied = () => {
       this.#stopRenewing?.();
       void this.#connection.finish();
@@ -126,15 +186,6 @@ export class Closing {
     const drained = this.#connection.drain();
     this.#renew();
     return drained;
-  }
-
-  async #grace(waitMs: number): Promise<void> {
-    if (this.#awaited.size === 0) return;
-    const timer = (this.#host.afterGrace ?? this.#host.after)(waitMs, () => this.#emptied?.());
-    this.#renew();
-    await new Promise<void>((resolve) => (this.#emptied = resolve));
-    timer.cancel();
-    this.#stopRenewing?.();
   }
 
   #isLeftOver(lock: Closable): boolean {

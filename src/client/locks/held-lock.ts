@@ -1,5 +1,5 @@
 /** The lock that a caller gets. It checks the arguments, and leaves the rest to its claim. */
-import { HoldfastError, quote, sessionBound } from '../errors.ts';
+import { HoldfastError, LockLostError, quote, sessionBound } from '../errors.ts';
 import { checkOptions, keepMsOf, metadataJson, ttlOf, warnOnce } from '../options.ts';
 import * as Op from '../protocol/ops.ts';
 import type { Claim } from './claim.ts';
@@ -33,15 +33,18 @@ export class HeldLock implements Lock {
 
   remainingMs(): number {
     this.#claim.isInUse = true;
-    return this.#claim.leftMs();
+    const leftMs = this.#claim.leftMs();
+    return this.#claim.cancellation ? 0 : leftMs;
   }
 
   assertHeld(): void {
-    if (this.remainingMs() === 0) throw report(this.#claim);
+    if (this.remainingMs() > 0) return;
+    const { cancellation: cause, loss } = this.#claim;
+    throw cause && !loss ? new LockLostError(this.name, 'cancelled', { cause }) : report(this.#claim);
   }
 
   async renew(options: RenewOptions = {}): Promise<void> {
-    this.assertHeld();
+    this.#assertNotOver();
     checkOptions('renew', options, ['ttlMs', 'metadata']);
     await this.#claim.renew(ttlOf(options.ttlMs) ?? 0, metadataJson(options.metadata));
   }
@@ -102,9 +105,15 @@ export class HeldLock implements Lock {
     this.#claim.events?.removeEventListener(event, listener);
   }
 
+  /** Unlike `assertHeld`, it passes for a cancelled firing, whose work may need time to stop. */
+  #assertNotOver(): void {
+    this.#claim.isInUse = true;
+    if (this.#claim.leftMs() === 0) throw report(this.#claim);
+  }
+
   /** Throws unless the lock is held, and no other re-entrant call relies on it. */
   #assertSoleUser(): void {
-    this.assertHeld();
+    this.#assertNotOver();
     if (this.#claim.users > 1)
       throw new HoldfastError('mode_conflict', 'Another re-entrant call is using this lock');
   }

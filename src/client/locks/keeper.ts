@@ -47,6 +47,8 @@ export class Keeper implements ConnectionEvents {
   readonly longQueues: LongQueues;
   readonly pendingTtls = new PendingTtls((token) => this.byToken.get(token).length > 0);
   closing: Closing | undefined;
+  /** The claims of the running firings. */
+  readonly firings = new Set<Closable>();
   /** The released claims whose keep or outcome has no response yet. Nothing makes up for its failure. */
   readonly recording = new Set<Closable>();
   /** `@eu-west:`, or empty. */
@@ -77,6 +79,7 @@ export class Keeper implements ConnectionEvents {
   /** Returns the claim's serial number. */
   add(claim: Kept): number {
     this.connection.count?.(claim.name, 1);
+    if (claim.isFiring) this.firings.add(claim);
     return this.byToken.add(claim);
   }
 
@@ -90,6 +93,9 @@ export class Keeper implements ConnectionEvents {
     this.byToken.delete(claim);
     this.connection.count?.(claim.name, -1);
     if (claim.events) this.contended.listeners.delete(claim.name, claim);
+    if (!claim.isFiring || !this.firings.delete(claim) || this.firings.size > 0 || !this.closing) return;
+    // The caller has yet to send the release.
+    void Promise.resolve().then(() => this.closing!.firingsEnded());
   }
 
   /** Listeners may block, so they run only when all losses of a timer or frame have been recorded. */
@@ -136,18 +142,20 @@ export class Keeper implements ConnectionEvents {
     for (const claim of this.byToken.get(token)) (reason === 'forced' ? claim : claim.renewer).lose(reason);
   }
 
-  /** Ends all locks, and then the connection. A running firing goes on, unless its lock is left to expire. */
   close(options: CloseOptions): Promise<void> {
-    if (this.closing) return this.closing.done;
-    // Sessions come last, so that their locks are lost as `closed` too.
-    const held = this.byToken.all().reverse();
-    // Set before any listener runs, because it may call the client again.
-    this.closing = new Closing(this.host, this.connection, held, this.recording, options);
-    this.connection.beginClosing();
-    for (const claim of held) if (!claim.isFiring || options.release === false) claim.lose('closed');
+    // It is set before any listener runs, because that may call the client again.
+    if (!this.closing) (this.closing = new Closing(this, options)).begin();
+    return this.closing.done;
+  }
+
+  held(): Closable[] {
+    return this.byToken.all().reverse();
+  }
+
+  loseToClose(locks: readonly Closable[]): void {
+    for (const lock of locks) lock.lose('closed');
     this.#arm();
     this.notify();
-    return this.closing.done;
   }
 
   #arm(): void {

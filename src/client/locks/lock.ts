@@ -61,11 +61,12 @@ export interface Lock extends AsyncDisposable {
    * the call's `signal`, and has its reason.
    */
   readonly signal: AbortSignal;
-  /** Milliseconds for which the lock can be trusted if no renewal succeeds. 0 if it is not held. */
+  /** Milliseconds for which the lock can be trusted if no renewal succeeds. 0 if `assertHeld` throws. */
   remainingMs(): number;
   /**
    * Throws a `LockLostError` if the lock is not held any more. It checks the clock, so
    * it is right even after the event loop was blocked. So is `signal.aborted`.
+   * After `once` was cancelled, it throws one with the reason `cancelled`.
    */
   assertHeld(): void;
   /**

@@ -74,6 +74,7 @@ export type Connections = Pick<
   | 'abandon'
   | 'timeoutOf'
   | 'flush'
+  | 'endStandbys'
   | 'beginClosing'
   | 'drain'
   | 'finish'
@@ -112,6 +113,7 @@ export class Connection {
   #keyRejectedAt = -Infinity;
   readonly #stallWarning: StallWarning;
   #isClosing = false;
+  #rejectsStandbys = false;
   /** Set while a closing connection waits for its last calls. */
   #draining: { readonly done: Promise<void>; callEnded(): void } | undefined;
 
@@ -146,6 +148,7 @@ export class Connection {
   submit(call: Call, pauseMs = 0): void {
     if (
       this.#state.name === 'closed' ||
+      (this.#rejectsStandbys && standsBy(call)) ||
       (this.#isClosing && !isRelease(call) && !(call instanceof BackgroundCall && isRenewal(call)))
     ) {
       this.#host.atTurnEnd(() => call.failed(closedError()));
@@ -219,6 +222,12 @@ export class Connection {
     const error = new UnavailableError(message, trouble?.cause ?? rejection);
     error.requestId = rejection?.requestId ?? '';
     return error;
+  }
+
+  /** Fails the open and later acquires of leaderships and firings. */
+  endStandbys(): void {
+    this.#rejectsStandbys = true;
+    for (const call of this.#open.all()) if (standsBy(call)) this.fail(call, closedError());
   }
 
   /** Fails all open and later calls except releases. */
@@ -664,6 +673,10 @@ export class Connection {
     });
     this.#restTimer.unref?.();
   }
+}
+
+function standsBy({ params }: Call): boolean {
+  return params.standby || params.firing !== '';
 }
 
 function isRelease(call: Call): boolean {

@@ -57,9 +57,10 @@ describe.concurrent.each([
     await until(() => work.mock.calls.length === 1, EVENTUALLY);
     const result = await holdfast.once(firing, 'monday', {}, () => {
       void holdfast.close({ graceMs: 600_000 });
-      return keeping;
+      return holdfast.using(named('inner'), {}, ({ signal }) => signal.aborted);
     });
-    expect(result).toMatchObject({ ran: true, value: { reason: 'closed', value: 'finished' } });
+    expect(result).toEqual({ ran: true, value: false });
+    expect(await keeping).toMatchObject({ reason: 'closed', value: 'finished' });
     expect(await other.once(firing, 'monday', {}, never)).toEqual({ ran: false });
     await until(async () => !(await other.get(kept)).held, EVENTUALLY);
   });
