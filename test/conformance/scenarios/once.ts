@@ -8,7 +8,7 @@ import { pause, startHoldfast } from '../../../harness/servers/holdfast.ts';
 import { holdfast } from '../../cli/command.ts';
 import { useFolder } from '../../folder.ts';
 import { type Client, Driver } from '../driver.ts';
-import { EVENTUALLY, scenario, stage, tapped, untilFree, untilQueued } from '../stage.ts';
+import { EVENTUALLY, scenario, stage, tapped, untilFree, untilQueued, WAIT } from '../stage.ts';
 
 const HOUR_MS = 3_600_000;
 const PATIENTLY = { graceMs: HOUR_MS };
@@ -150,6 +150,54 @@ scenario(
   },
 );
 
+scenario('once: a close begins when the last firing has ended', async ({ client, witness, name }) => {
+  const [early, late] = [await client.once(`${name}/2`, 'monday'), await client.once(name, 'monday')];
+  await Promise.all([early.started(), late.started()]);
+  const [before, blocker] = [await client.acquire(`${name}/before`), await witness.acquire(`${name}/busy`)];
+  const waiting = client.acquire(blocker.name, WAIT);
+  await untilQueued(blocker.name, 1);
+  const leadership = await (await client.campaign(`${name}/leader`, RENEWED_SOON)).nextLeadership();
+  const follower = client.elect(`${name}/leader`);
+  await untilQueued(`${name}/leader`, 1);
+
+  const closing = client.close(PATIENTLY);
+  expect(await leadership.lost()).toBe('closed');
+  await expect(follower).rejects.toMatchObject({ code: 'closed' });
+  await expect(client.elect(`${name}/free`)).rejects.toMatchObject({ code: 'closed' });
+  await expect((await client.once(`${name}/free`, 'monday')).ran).rejects.toMatchObject({ code: 'closed' });
+  await early.finish();
+  expect(await early.ran).toBe(true);
+  await untilRenewed(`${name}/leader`);
+  await blocker.release();
+  const session = await client.session();
+  const others = [before, await waiting, await session.acquire(`${name}/in-session`), session];
+  for (const held of others) expect(await held.remainingMs()).toBeGreaterThan(0);
+  expect(await client.list({ prefix: `${name}/before` })).toHaveLength(1);
+
+  await late.finish();
+  expect(await late.ran).toBe(true);
+  for (const held of others) expect(await held.lost()).toBe('closed');
+  await expect(client.get(name)).rejects.toMatchObject({ code: 'closed' });
+  for (const held of [leadership, ...others])
+    await expect(held.release()).rejects.toMatchObject({ code: 'lock_lost' });
+  await closing;
+});
+
+scenario('once: a client finishes closing after work that outlasts the close', async ({ client, name }) => {
+  const firing = await client.once(name, 'monday');
+  await firing.started();
+  await client.close({ graceMs: 0 });
+  const [used] = [await client.acquire(`${name}/used`), await client.acquire(`${name}/unused`)];
+  await used.assertHeld();
+  await firing.fail();
+  expect(await used.lost()).toBe('closed');
+  await untilFree(`${name}/unused`);
+  await untilRecorded(name, 'failed');
+  expect((await stage.witness.get(`${name}/used`)).held).toBe(true);
+  await expect(used.release()).rejects.toMatchObject({ code: 'lock_lost', reason: 'closed' });
+  await untilFree(`${name}/used`);
+});
+
 // The second rule: work that was told to stop has failed, whatever it returns.
 
 scenario('once: a close that leaves locks to expire is a loss', async ({ client, name }) => {
@@ -187,6 +235,23 @@ scenario('once: cancelled work keeps its lock until it returns, and has failed',
   await expect(firing.ran).rejects.toMatchObject({ code: 'cancelled' });
   await untilRecorded(name, 'failed');
   expect(await runs(client, name, 'monday')).toBe(true);
+});
+
+scenario('once: a cancellation reaches every check, also after the release', async ({ client, name }) => {
+  const firing = await client.once(name, 'monday');
+  const lock = await firing.started();
+  const expectStopped = async (): Promise<void> => {
+    await expect(lock.assertHeld()).rejects.toMatchObject({ reason: 'cancelled' });
+    expect([await lock.remainingMs(), await lock.lost()]).toEqual([0, 'cancelled']);
+  };
+  await lock.assertHeld();
+  await firing.cancel();
+  await expectStopped();
+  await lock.renew();
+  await firing.finish();
+  await expect(firing.ran).rejects.toMatchObject({ code: 'cancelled' });
+  await untilRecorded(name, 'failed');
+  await expectStopped();
 });
 
 scenario('once: the record survives a lost response', async (scene) => {
