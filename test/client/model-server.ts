@@ -23,6 +23,7 @@ import {
 import { ANONYMOUS } from '../../src/protocol/caller.ts';
 import { countRequests, parseRequest } from '../../src/protocol/binary/request.ts';
 import { JSON_OPS } from '../../src/protocol/json/fields.ts';
+import { NEWEST_VERSION } from '../../src/protocol/subprotocols.ts';
 import type { ModelService } from './model-service.ts';
 
 /** The server's end of a WebSocket. */
@@ -122,7 +123,8 @@ export class ModelServer {
     this.connections.set(close, false);
     const { cluster, storage, restore } = this;
     const respond = (response: HttpResponse): unknown =>
-      this.connections.delete(close) && send({ ...response, cluster, storage, restore });
+      this.connections.delete(close) &&
+      send({ ...response, cluster, storage, restore, protocol: NEWEST_VERSION });
     const withdraw = this.route(path, init, respond);
     return () => {
       this.connections.delete(close);
