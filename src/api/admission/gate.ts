@@ -56,6 +56,15 @@ export function countsTowardRate(kind: number): boolean {
   return !isUpkeep(kind) || kind === Kind.downgrade || kind === Kind.adopt;
 }
 
+/**
+ * How many requests with several steps or a wait a socket may have open when this one arrives. Waits and watches can
+ * stay for hours. The others end within the request timeout, so a burst in a new session has the bound of any burst.
+ */
+export function standingMaxFor({ kind, waitMs }: Op): number {
+  const stays = kind === Kind.watch || (kind === Kind.acquire && waitMs > 0);
+  return stays ? LIMITS.socketStandingMax : boundFor(kind, LIMITS.socketRequestsMax);
+}
+
 /** When a transport adds a request to the open requests of the process. */
 type Opens = 'beforeGate' | 'afterGate';
 

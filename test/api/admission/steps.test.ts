@@ -2,10 +2,11 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { until } from '../../../harness/patience.ts';
 import { Kind } from '../../../src/platform/op.ts';
+import { SocketCalls } from '../../sim/overload/generated/wire.ts';
 import { setLimits } from '../../worker/rig.ts';
 import { call, TOKEN } from '../rig/calls.ts';
 import { type Rig, startRig } from '../rig/rig.ts';
-import { Client, jsonResponses } from '../rig/sockets.ts';
+import { binaryResponses, Client, jsonResponses } from '../rig/sockets.ts';
 
 const sessionId = 'session-0123456789abcdef';
 const KEEP_ALIVE = { op: 'session.keepalive', sessionId };
@@ -88,3 +89,21 @@ describe.each(Object.entries(TRANSPORTS))('in %s', (_, send) => {
     expect(rig.worker.claims).toEqual([]);
   });
 });
+
+test.each(['json', 'bin'])(
+  "a burst in a new session is not bounded like a socket's waits: %s",
+  async (protocol) => {
+    setLimits({ socketStandingMax: 2 });
+    const rig = await startRig({ requestTimeoutMs: 600_000 });
+    onTestFinished(() => rig.stop());
+    await call(rig, 'POST', '/v1/sessions', { sessionId, ttlMs: 600_000 });
+    const client = await Client.open(rig.url, `holdfast.v1.${protocol}`);
+    const socket = new SocketCalls(protocol === 'bin');
+    const requests = [...Array.from('abcde', (name) => ({ ...ACQUIRE, name })), KEEP_ALIVE];
+    client.ws.send(socket.frameOf(requests.map((one) => [one, () => {}])), { binary: socket.isBinary });
+    const responses = await (socket.isBinary ? binaryResponses : jsonResponses)(client, requests.length);
+    expect(responses.map(({ status }) => status).sort((a, b) => a - b)).toEqual([
+      200, 201, 201, 201, 201, 201,
+    ]);
+  },
+);

@@ -10,7 +10,7 @@
 import { codeOfWire, type ErrorCode } from '../../../platform/errors.ts';
 import { LIMITS } from '../../../platform/limits.ts';
 import { addRestore } from '../../../protocol/binary/trailers.ts';
-import { boundFor, Kind, Op, OpFlag, PING } from '../../../platform/op.ts';
+import { Kind, Op, OpFlag, PING } from '../../../platform/op.ts';
 import {
   OpResponse,
   RESPONSE_CODE_AT,
@@ -41,7 +41,7 @@ import { UntrackedWaits } from './untracked-waits.ts';
 import { viewOf } from '../../../platform/byte-ranges.ts';
 import type { AdmitSteps, OpenRequest, Responder } from '../../connections/open-request.ts';
 import type { SocketContext } from './socket-context.ts';
-import { Arrival, Part } from '../../admission/gate.ts';
+import { Arrival, Part, standingMaxFor } from '../../admission/gate.ts';
 
 /** The id in a response that rejects a whole frame. */
 export const NO_ID = 0xffff_ffff;
@@ -403,7 +403,7 @@ export class BinarySocket implements Connection, BinaryRequestHost {
     }
     const standing = op.kind === Kind.watch ? watches.size : coordinated.size + untracked.size - watches.size;
     const isAccepted =
-      standing < boundFor(op.kind, LIMITS.socketStandingMax) &&
+      standing < standingMaxFor(op) &&
       (coordinator === undefined ? untracked.begin(op) : this.submitTo(coordinator));
     if (!isAccepted) writeRejection(this.own, id, this.context.connections.overloaded());
     return isAccepted && coordinator === undefined;

@@ -10,7 +10,7 @@
  */
 import { CODES, type ErrorCode, type Problem } from '../../../platform/errors.ts';
 import { LIMITS } from '../../../platform/limits.ts';
-import { boundFor, Kind, type Op, OpFlag } from '../../../platform/op.ts';
+import { Kind, type Op, OpFlag } from '../../../platform/op.ts';
 import {
   OpResponse,
   type ResponseBytes,
@@ -50,7 +50,7 @@ import type { SocketWriter } from './socket-writer.ts';
 import { UntrackedWaits } from './untracked-waits.ts';
 import type { AdmitSteps, OpenRequest, Responder } from '../../connections/open-request.ts';
 import type { SocketContext } from './socket-context.ts';
-import { Arrival, Part } from '../../admission/gate.ts';
+import { Arrival, Part, standingMaxFor } from '../../admission/gate.ts';
 
 const CLIENT_ID_MAX = 64;
 const CLIENT_ID_ALLOWED = `id must be an integer from 0 to 2^53 - 1 or a string of 1–${CLIENT_ID_MAX} characters`;
@@ -347,7 +347,7 @@ export class JsonSocket implements Connection, RequestHost {
     op.connection = this.number;
     connections.open++;
     if (op.waitMs === 0) routing.submit(op);
-    else if (this.isFullFor(op.kind) || !this.untracked.begin(op))
+    else if (this.isFullFor(op) || !this.untracked.begin(op))
       this.reject(request.id, connections.overloaded());
   }
 
@@ -362,7 +362,7 @@ export class JsonSocket implements Connection, RequestHost {
     const Request = isWatch ? WatchRequest : CoordinatedRequest;
     const one = new Request(this, clientId, request, inArray);
     one.mayLeaveOrphan = request.madeToken && op.sessionLength > 0;
-    if (!this.isFullFor(op.kind)) one.handle = coordinator.submit(op, one);
+    if (!this.isFullFor(op)) one.handle = coordinator.submit(op, one);
     if (one.handle === undefined)
       return this.fault(clientId, this.context.connections.overloaded(), inArray, request);
     this.coordinated.set(clientId, one);
@@ -423,9 +423,9 @@ export class JsonSocket implements Connection, RequestHost {
   }
 
   /** Watches have a bound of their own. */
-  private isFullFor(kind: number): boolean {
-    const standing = kind === Kind.watch ? this.watches.size : this.untracked.size + this.coordinated.size;
-    return standing >= boundFor(kind, LIMITS.socketStandingMax);
+  private isFullFor(op: Op): boolean {
+    const standing = op.kind === Kind.watch ? this.watches.size : this.untracked.size + this.coordinated.size;
+    return standing >= standingMaxFor(op);
   }
 
   finished({ clientId }: CoordinatedRequest): void {
