@@ -75,7 +75,8 @@ async function measure({ cycle, rate, runs, drivers, script }: Case) {
 async function calibrate(given: Case) {
   const { outcome, truth } = await measure(given);
   const [verdict] = outcome.verdicts;
-  const [word, text] = [verdictText(verdict, false), summaryOf(outcome)];
+  const [word] = verdictText(verdict, false).split(' ');
+  const text = summaryOf(outcome);
   const asked = given.rate * SECONDS * given.runs;
   const delivered = truth.due / asked;
   const share = truth.inTime / (asked - truth.excused);
@@ -144,6 +145,13 @@ const cases = fc.record<Case>({
     stalls: fc.array(period, { maxLength: 1 }),
     rejections: fc.array(rejection, { maxLength: 2 }),
   }),
+});
+
+test('if every second acquire is rejected as expected, the verdict names three quarters of the rate', async () => {
+  const rejections = [{ from: 0, to: Infinity, code: 'lock_held', every: 2 } as const];
+  const cycle = { ...PLAIN, expectsHeld: true };
+  const { text } = await calibrate({ ...USUAL, runs: 1, cycle, script: { latencyMs: 3, rejections } });
+  expect(text).toMatch(/ met at (29|30)\d of 400 ops\/s$/m);
 });
 
 test("the rate, the percentiles and the verdict agree with the server's own count", async () => {
