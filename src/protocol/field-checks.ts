@@ -206,32 +206,33 @@ function hexCharacters(values: number): number {
 /** Converts a token from its stored form to a string. */
 export function tokenText(bytes: Uint8Array, at: number, length: number): string {
   if (length !== UUID_BYTES) return decodeText(bytes, at, length);
-  let text = '';
-  for (let i = 0; i < UUID_BYTES; i++) {
-    if (i === 4 || i === 6 || i === 8 || i === 10) text += '-';
-    text += HEX_PAIRS[bytes[at + i]];
+  for (let i = 0, to = 0; i < UUID_BYTES; i++) {
+    if (i === 4 || i === 6 || i === 8 || i === 10) shortText[to++] = DASH;
+    shortText[to++] = HEX_DIGITS[bytes[at + i] >> 4];
+    shortText[to++] = HEX_DIGITS[bytes[at + i] & 15];
   }
-  return text;
+  return shortText.toString('latin1', 0, UUID_TEXT_BYTES);
 }
+
+/** A string that is built with `+` is a tree of small objects, which the garbage collector copies one by one. */
+const shortText = Buffer.alloc(64);
+const HEX_DIGITS = Buffer.from('0123456789abcdef');
 
 /** Without `ignoreBOM`, a name or owner would lose a leading U+FEFF. */
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
-/** Decodes UTF-8. Short ASCII strings are built in JavaScript, because a call to the decoder costs more. */
+/** Decodes UTF-8. Short ASCII strings avoid the decoder, because a call to it costs more. */
 export function decodeText(bytes: Uint8Array, at: number, length: number): string {
-  if (length > 48) return decoder.decode(bytes.subarray(at, at + length));
-  let text = '';
-  for (let i = at; i < at + length; i++) {
-    const byte = bytes[i];
+  if (length > shortText.length) return decoder.decode(bytes.subarray(at, at + length));
+  for (let i = 0; i < length; i++) {
+    const byte = bytes[at + i];
     if (byte >= 0x80) return decoder.decode(bytes.subarray(at, at + length));
-    text += String.fromCharCode(byte);
+    shortText[i] = byte;
   }
-  return text;
+  return shortText.toString('latin1', 0, length);
 }
 
 const TOKEN_ALPHABET = Buffer.from('ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._~-');
 /** 1 for each two bytes that are both in the alphabet. */
 const TOKEN_PAIRS = new Uint8Array(2 ** 16);
 for (const low of TOKEN_ALPHABET) for (const high of TOKEN_ALPHABET) TOKEN_PAIRS[(high << 8) | low] = 1;
-
-const HEX_PAIRS = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'));

@@ -1,5 +1,5 @@
 /**
- * Random claims pass the worker's encoders, on its fast and general paths, and then either the JSON socket's
+ * Random claims pass the worker's encoders, on its fast and general paths, and then either the
  * hand-written encoder or the derived writer. Each response must have exactly the declared fields, in order.
  */
 import * as fc from 'fast-check';
@@ -86,6 +86,9 @@ test('every encoder writes the declared fields', async () => {
       name: undefined,
     });
     expectFields(claim, retry.body, values);
+    const batch = await call(rig, 'POST', '/v1/batch', { ops: [{ op: 'acquire', ...drawn, name }] });
+    const [{ status: _status, ...item }] = (batch.body as { results: Record<string, unknown>[] }).results;
+    expectFields(claim, item, values);
     const { current: _, ...verdict } = await ask('verify', { name, lockToken });
     expectFields(verified, verdict, values);
     expectFields(stateHolder, (await ask('get', { name })).holders[0], { ...values, owner });

@@ -134,6 +134,21 @@ export class KeptRequest implements JsonRequest {
   }
 }
 
+const FIRST_NAME = new Phrase('{"name":');
+const claimBody = new TextWriter(FREQUENT_BYTES_MAX);
+
+/** Encodes the HTTP body of a successful acquire or renewal. The bytes are valid until the next call. */
+export function encodeClaim({ quotedName, lockToken }: JsonRequest, response: OpResponse): Uint8Array {
+  claimBody.at = 0;
+  claimBody.phrase(FIRST_NAME);
+  claimBody.text(quotedName);
+  claimBody.phrase(LOCK_TOKEN);
+  claimBody.ascii(lockToken);
+  writeClaim(claimBody, response);
+  claimBody.character('}');
+  return claimBody.part(0);
+}
+
 function writeClaim(out: TextWriter, response: OpResponse): void {
   out.phrase(FENCING_TOKEN);
   out.number(response.fencingToken);

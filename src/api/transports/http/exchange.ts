@@ -214,7 +214,9 @@ export class Exchange implements BodyReader {
 
   /** Passes the body on if its headers say that it is JSON. */
   bodyArrived(body: Buffer): void {
-    const { contentType, contentEncoding } = this;
+    const { contentType, contentEncoding, takeBody } = this;
+    // The garbage collector would copy them for as long as the request is open.
+    this.body = this.takeBody = undefined;
     const hasContent = body.length > 0;
     if (hasContent && contentType !== '' && contentType !== JSON_TYPE && !JSON_CONTENT.test(contentType)) {
       return this.unsupported(`Send the header "Content-Type: application/json", not ${cut(contentType)}.`);
@@ -225,7 +227,7 @@ export class Exchange implements BodyReader {
       );
     }
     try {
-      this.takeBody!(body);
+      takeBody!(body);
     } catch (error) {
       this.crashed(error);
     }

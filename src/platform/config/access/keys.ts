@@ -7,7 +7,7 @@
  * needed: it protects secrets that can be guessed, and 256 random bits can't be
  * guessed. No message shows any part of a key or its hash.
  */
-import { createHash, randomBytes, randomInt } from 'node:crypto';
+import { hash as digest, randomBytes, randomInt } from 'node:crypto';
 import * as z from 'zod';
 import { LIMITS } from '../../limits.ts';
 import { type Allowances, allowanceSchema, allowancesOf } from './allowances.ts';
@@ -165,7 +165,7 @@ export function idOfKey(key: string): string | undefined {
 }
 
 export function hashOfKey(key: string): Uint8Array {
-  return createHash('sha256').update(key).digest();
+  return digest('sha256', key, 'buffer');
 }
 
 /** Makes a new key. Only `hash` is stored; the key itself is shown once. */

@@ -134,6 +134,7 @@ function exchangeOf(identity: Identity, remoteEnd: Exchange['remoteEnd'], calls:
     rateLimited: () => respond('rate_limited'),
     malformed: () => respond('bad_request'),
     empty: () => respond('ok'),
+    encodedJson: () => respond('ok'),
     json(_status, body) {
       const { results } = JSON.parse(body) as { results?: { code?: string }[] };
       calls.forEach(([, onResponse], i) => onResponse(results?.[i].code ?? 'ok'));

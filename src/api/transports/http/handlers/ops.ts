@@ -16,6 +16,7 @@ import { needsLockToken } from '../../../../protocol/field-checks.ts';
 import { renderOutcome, renderUnknown } from '../../../../protocol/json/response.ts';
 import { type Fields, FieldSource } from '../../../../protocol/json/fields.ts';
 import { type JsonRequest, OpBuilder } from '../../../../protocol/json/request.ts';
+import { encodeClaim } from '../../../../protocol/json/kept-request.ts';
 import { scan } from '../../../../protocol/json/scan.ts';
 import type { KeyedTokens } from '../../../../protocol/keyed-token.ts';
 import type { Connection, Connections } from '../../../connections/connections.ts';
@@ -181,6 +182,9 @@ function finish(
 ): void {
   readResponse(source, at, response);
   if (foundNoClaim(request.kind) && hasBarePlus(exchange)) return rejectBarePlus(exchange);
+  const isClaim = response.code === 0 && (request.kind === Kind.acquire || request.kind === Kind.renew);
+  if (isClaim && !request.madeToken)
+    return exchange.encodedJson(response.status, encodeClaim(request, response));
   const members = renderOutcome(source, response, request);
   if (!request.madeToken || !mayHoldLock(response)) reply(exchange, members);
   else orphans.respondOrRelease(exchange, [request], laterReply(exchange, members));
