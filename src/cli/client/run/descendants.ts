@@ -97,7 +97,7 @@ export class Descendants {
   }
 
   /** Resolves when all have exited, or when `isTimeUp` returns true. */
-  async wait(isTimeUp: () => boolean, selection = ALL, pollMs = POLL_MS): Promise<void> {
-    while (!isTimeUp() && this.list(selection).length > 0) await pause(pollMs);
+  async wait(isTimeUp: () => boolean, selection = ALL): Promise<void> {
+    while (!isTimeUp() && this.list(selection).length > 0) await pause(POLL_MS);
   }
 }

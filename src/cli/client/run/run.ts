@@ -5,8 +5,8 @@
  *      │                     └─ the lock can't be renewed ─► SIGTERM ─► SIGKILL ─► exit 76
  *      └─ not acquired: exit 75; a signal: exit 128+n; with --once, another caller has succeeded: exit 0
  *
- * The command and its descendants are gone before the lock expires. With --once or --keep, leftovers may be the end
- * of the work, as in `dump > >(compress)`. They get the grace period first, and the work has failed if that is not enough.
+ * The command and its descendants are gone before the lock expires. Leftovers may be the end of the work, as in
+ * `dump > >(compress)`. So with --once or --keep they get the grace period first, and ending them is a failure.
  */
 import { closeSync } from 'node:fs';
 import { basename } from 'node:path';
@@ -218,7 +218,9 @@ class Holding {
     const isLeftover: Selection = ({ session }) => session === this.job.session || session === pid;
     const isRemembered = (this.flags.once ?? this.flags.keep) !== undefined;
     const stop = isRemembered ? await this.awaitLeftovers(isLeftover) : undefined;
-    return { ending, stop, survivors: await this.endLeftovers(isLeftover) };
+    // Work that will count as finished must get no signal, whatever another look at the processes would find.
+    const isFinished = isRemembered && !stop && !this.isLost;
+    return { ending, stop, survivors: isFinished ? [] : await this.endLeftovers(isLeftover) };
   }
 
   /** Lets what the command has left running end by itself. Returns undefined if the work was not cut short. */
@@ -228,8 +230,11 @@ class Holding {
     const endAt = performance.now() + this.flags.grace;
     const isTimeUp = (): boolean =>
       this.isLost || signals.endingSignal !== undefined || performance.now() >= endAt;
-    await descendants.wait(isTimeUp, isLeftover, LEFTOVERS_POLL_MS);
-    const running = descendants.list(isLeftover);
+    let running = descendants.list(isLeftover);
+    while (running.length > 0 && !isTimeUp()) {
+      await pause(LEFTOVERS_POLL_MS);
+      running = descendants.list(isLeftover);
+    }
     // A signal to the whole group may be handled just after the exit that it has caused.
     await nextTurn();
     if (signals.endingSignal) return { signal: signals.endingSignal, target: 'the command' };
