@@ -180,7 +180,7 @@ export const FRAME_BYTES = 16_384;
 export const BUFFER_BYTES = 24_576;
 /** A client without locks or calls disconnects after this time, because its program may have dropped it. */
 export const IDLE_MS = 30_000;
-/** When an unused socket is closed: one for HTTP, or one that always keeps the process alive, as in Bun. */
+/** When an unused socket is closed if it always keeps the process alive, as in Bun. */
 export const IDLE_SOCKET_MS = 1_000;
 
 // ---- plain HTTP
