@@ -35,7 +35,7 @@ import {
 } from './options.ts';
 import { Session, type SessionOptions } from './locks/session.ts';
 import { makeToken } from './locks/tokens.ts';
-import { processOwner } from './process-owner.ts';
+import { processOwner } from './transport/any-socket.ts';
 import type { Tracer } from './tracing.ts';
 import { watch } from './watch.ts';
 import {

@@ -1,6 +1,6 @@
 /**
- * Opens a WebSocket or sends an HTTP request, in Node or in a browser. Browser bundles use web-socket.ts
- * instead, through the `browser` field of package.json.
+ * Opens a WebSocket or sends an HTTP request, in Node or in a browser, and names the process. Browser bundles
+ * use web-socket.ts instead, through the `browser` field of package.json.
  */
 import { unsupportedRuntime } from '../errors.ts';
 import { isNode } from '../runtime.ts';
@@ -11,6 +11,8 @@ import {
   sendHttp as sendWithFetch,
   type SendHttp,
 } from './web-socket.ts';
+
+export { processOwner } from '../process-owner.ts';
 
 export const openAnySocket: OpenAnySocket = isNode
   ? async (...parameters) => (await loadSocket())(...parameters)

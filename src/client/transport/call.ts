@@ -2,7 +2,7 @@
 import { INTEGER_OPTIONS, type IntegerOption } from '../acquire-options.ts';
 import type { OpResponse } from '../protocol/response.ts';
 import type { HoldfastError } from '../errors.ts';
-import { processOwner } from '../process-owner.ts';
+import { processOwner } from './any-socket.ts';
 import * as Op from '../protocol/ops.ts';
 
 /**

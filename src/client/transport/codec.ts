@@ -8,7 +8,7 @@
 import { INTEGER_OPTIONS } from '../acquire-options.ts';
 import { type OpResponse, type Holder, MODES } from '../protocol/response.ts';
 import { Reader, TOO_SHORT, type Writer } from '../protocol/bytes.ts';
-import { processOwner } from '../process-owner.ts';
+import { processOwner } from './any-socket.ts';
 import { givenOwnerOf, PLAIN_PARAMS, type Call } from './call.ts';
 import * as Op from '../protocol/ops.ts';
 import { codeOf } from '../errors.ts';

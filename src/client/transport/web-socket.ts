@@ -1,4 +1,10 @@
 /** Uses a browser's own WebSocket and `fetch`. */
+import type { Label } from '../process-owner.ts';
+
+const NO_OWNER: Label = { text: '', bytes: new Uint8Array() };
+
+/** A page has no process to name. */
+export const processOwner = (): Label => NO_OWNER;
 
 /** The common part of the sockets of `ws` and browsers that is needed here. */
 export interface AnySocket {
