@@ -19,6 +19,7 @@ test.each([
     const holdfast = connect();
     const group = await holdfast.acquireAll(['größe', 'jsdom'], { owner: 'é' });
     expect((await holdfast.get('größe')).holders[0].owner).toBe('é');
+    expect((await holdfast.list({ prefix: 'jsdom' })).locks).toHaveLength(1);
     expect(await holdfast.using('other', {}, () => holdfast.tryAcquire('größe'))).toBeNull();
     await holdfast.close();
     expect(group.signal.aborted).toBe(true);

@@ -63,7 +63,7 @@ scenario(
     await untilFree(`${name}/other`);
   },
   false,
-  ['TypeScript', 'Python', 'Python with asyncio'],
+  ['TypeScript', 'Python', 'Python with asyncio', 'Java'],
 );
 
 scenario(

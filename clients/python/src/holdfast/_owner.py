@@ -13,11 +13,16 @@ from ._options import string_of
 
 def process_owner() -> str:
     """Empty without a host name. A child process must call it again."""
-    if given := os.environ.get("HOLDFAST_OWNER"):
-        if re.search("[\x00-\x1f\x7f-\x9f]", given):
-            raise BadRequestError("HOLDFAST_OWNER must not have control characters")
-        return string_of("HOLDFAST_OWNER", given, limits.OWNER_BYTES_MAX)
-    return owner_of(os.environ.get("OTEL_SERVICE_NAME") or _program(), socket.gethostname(), os.getpid())
+    program = os.environ.get("OTEL_SERVICE_NAME") or _program()
+    return environment_owner() or owner_of(program, socket.gethostname(), os.getpid())
+
+
+def environment_owner() -> str:
+    """Returns `HOLDFAST_OWNER`, which may be empty. Raises if it is invalid."""
+    given = os.environ.get("HOLDFAST_OWNER", "")
+    if re.search("[\x00-\x1f\x7f-\x9f]", given):
+        raise BadRequestError("HOLDFAST_OWNER must not have control characters")
+    return string_of("HOLDFAST_OWNER", given, limits.OWNER_BYTES_MAX)
 
 
 def owner_of(program: str, host: str, pid: int) -> str:

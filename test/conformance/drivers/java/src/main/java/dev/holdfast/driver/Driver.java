@@ -117,6 +117,7 @@ public final class Driver {
               : client.forceRelease(name, string("reason"));
       case "remaining" -> ((Held) target).remaining().toMillis();
       case "assertHeld" -> run(((Held) target)::assertHeld);
+      case "leaveBlock" -> run(((Held) target)::close);
       case "lost" -> ((Held) target).lost().join().reason();
       case "detach" -> Json.read(((HeldLock) target).detach().toJson());
       case "release" -> run(() -> release((Held) target));
