@@ -47,9 +47,9 @@ export class ShardList {
     this.names = plan.shards.map(({ name }) => name);
   }
 
-  /** True if other processes can use one of the shards, too. */
+  /** True if other processes can use one of the shards, too. Every HTTP response asks. */
   get isShared(): boolean {
-    return this.current.some(isSharedShard);
+    return this.settings.some(isSharedAndCurrent);
   }
 
   /** The shards that have not been removed. */
@@ -133,6 +133,10 @@ export class ShardList {
       settings[at] = { ...settings[at], name: REMOVED, weight: 0 };
     }
   }
+}
+
+function isSharedAndCurrent(shard: ShardSettings): boolean {
+  return shard.name !== REMOVED && isSharedShard(shard);
 }
 
 /** Returns a warning for each shard whose new settings take effect only after a restart. */

@@ -54,6 +54,26 @@ export interface JsonRequest {
 }
 
 /**
+ * Not an object literal: if most of those survive one collection, as in a burst, V8 allocates all later ones in the
+ * old generation. Each then keeps its strings alive until a full collection.
+ */
+class BuiltRequest implements JsonRequest {
+  readonly kind: number;
+  readonly quotedName: string;
+  readonly lockToken: string;
+  readonly madeToken: boolean;
+  readonly sessionId: string;
+
+  constructor(builder: OpBuilder) {
+    this.kind = builder.op.kind;
+    this.quotedName = builder.quotedName;
+    this.lockToken = builder.lockToken;
+    this.madeToken = builder.madeToken;
+    this.sessionId = builder.sessionId;
+  }
+}
+
+/**
  * Fills one Op, which is reused for each request; `problems` is empty if the request is
  * valid.
  *
@@ -244,8 +264,7 @@ export class OpBuilder {
 
   /** The part of the request that its response needs. */
   request(): JsonRequest {
-    const { quotedName, lockToken, madeToken, sessionId } = this;
-    return { kind: this.op.kind, quotedName, lockToken, madeToken, sessionId };
+    return new BuiltRequest(this);
   }
 
   problem(pointer: string, detail: string): void {

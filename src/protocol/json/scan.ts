@@ -122,7 +122,7 @@ class JsonScan {
    */
   readBody(body: Uint8Array, kind: number): boolean {
     const { words } = this;
-    words.fill(0, 0, WORDS);
+    for (let i = 0; i < WORDS; i++) words[i] = 0;
     if (body.length === 0) return true;
     this.begin(body, false);
     // Marks the disallowed fields as already read, so that they fail as duplicates.
