@@ -5,6 +5,7 @@ import { AccessPage } from './pages/access.tsx';
 import type { Caller } from '../protocol/responses.ts';
 import { ContentionPage } from './pages/contention.tsx';
 import { type Live, Outage, useLive } from './state/live.ts';
+import { ShardsDown } from './pages/health.tsx';
 import { JobPage } from './pages/job.tsx';
 import { JobsPage } from './pages/jobs.tsx';
 import { LockPage } from './pages/lock.tsx';
@@ -121,6 +122,7 @@ function Main({ route, caller }: PageProps) {
   }, [path]);
   return (
     <main ref={main} tabIndex={-1} key={path}>
+      {route.page !== '' && <ShardsDown />}
       <Page route={route} caller={caller} />
     </main>
   );

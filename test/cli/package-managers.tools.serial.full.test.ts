@@ -14,7 +14,13 @@ import { HttpClient } from '../e2e/http.ts';
 import { useFolder } from '../folder.ts';
 import { until } from '../../harness/patience.ts';
 import { ROOT } from '../../harness/servers/holdfast.ts';
-import { provideNewBun, provideNpm, providePnpm, provideYarn } from '../../harness/servers/programs/npm.ts';
+import {
+  NEWEST_NPM,
+  provideNewBun,
+  provideNpm,
+  providePnpm,
+  provideYarn,
+} from '../../harness/servers/programs/npm.ts';
 import { provideTool } from '../../harness/servers/programs/table.ts';
 import { makeRepository } from './repository.ts';
 
@@ -25,7 +31,7 @@ const PAGE = readFileSync(join(ROOT, 'docs/guides/installing.md'), 'utf8');
 const blockOf = (language: string): string => PAGE.split(`\`\`\`${language}\n`)[1].split('```')[0];
 
 const MANAGERS = {
-  'npm 12': { provide: () => provideNpm('12.2.3'), add: 'npm install', holdfast: 'npx --no -- holdfast' },
+  'npm 12': { provide: () => provideNpm(NEWEST_NPM), add: 'npm install', holdfast: 'npx --no -- holdfast' },
   pnpm: { provide: providePnpm, add: 'pnpm add', holdfast: 'pnpm exec holdfast' },
   'Yarn 1': { provide: () => provideYarn(1), add: 'yarn add', holdfast: 'node_modules/.bin/holdfast' },
   'Yarn 4': { provide: () => provideYarn(4), add: 'yarn add', holdfast: 'yarn run holdfast' },

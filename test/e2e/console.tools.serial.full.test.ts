@@ -173,7 +173,7 @@ test('an admin looks around, and releases a lock by force', async ({ skip }) => 
   await page.getByText('does not accept this key').waitFor();
   expect(await barriersOn(page)).toEqual([]);
   await signIn(page, keys.admin);
-  await page.getByText('All is well').waitFor();
+  await page.getByText('No problem found').waitFor();
   await page.getByText('in the only process').waitFor();
   // The current request rate.
   await page
@@ -313,7 +313,7 @@ test('the overview names the alert whose condition holds, and keeps its range in
     .getByRole('listitem')
     .filter({ hasText: /P95 was 2\.4 s.*HoldfastSlow/ })
     .waitFor();
-  expect(await page.getByText('All is well').count()).toBe(0);
+  expect(await page.getByText('No problem found').count()).toBe(0);
   const lastDay = page.waitForResponse('**/v1/activity/history?rangeMs=86400000');
   await pressByKeyboard(page.getByRole('link', { name: '24 hours' }));
   expect([(await lastDay).status(), new URL(page.url()).hash]).toEqual([200, '#/?range=24h']);
@@ -359,18 +359,23 @@ test('the lock list is sorted and paged as its URL says, and admits when it is p
 test('a section shows that it is loading, why it failed, and recovers', async ({ skip }) => {
   if (browser === undefined) return skip('no browser');
   const page = await openPage('#/contention');
-  const stalled = new Promise<Route>(
-    (resolve) => void page.route('**/v1/top/history?*', resolve, { times: 1 }),
-  );
+  const next = () =>
+    new Promise<Route>((resolve) => void page.route('**/v1/top/history?*', resolve, { times: 1 }));
+  const stalled = next();
   await signIn(page, keys.reader);
   await page.getByRole('status').getByText('Loading the heat map').waitFor();
-  await (await stalled).abort();
+  const first = await stalled;
+  const retried = next();
+  await first.abort();
   await page
     .getByRole('alert')
     .getByText('Could not load the heat map. The service does not respond.')
     .waitFor();
+  // The page retries by itself, and that request hangs.
+  await retried;
   await page.getByRole('button', { name: 'Try again' }).click();
   await page.getByRole('grid').waitFor();
+  await page.getByRole('gridcell', { name: 'unknown' }).first().waitFor();
   expect(await page.getByRole('alert').count()).toBe(0);
 
   await page.getByRole('link', { name: 'Overview' }).click();

@@ -67,16 +67,31 @@ interface HeatMapProps {
 
 function HeatMap({ history, by, cell, onCell }: HeatMapProps) {
   const groups = groupsOf(history.locks).slice(0, ROWS_MAX);
-  if (groups.length === 0)
-    return history.missing.length > 0 ? null : <Empty>Nobody {KINDS[by]} in the last hour.</Empty>;
+  const timeOf = (minute: number): string =>
+    new Date(history.from + minute * history.stepMs).toLocaleTimeString('en-GB', { timeStyle: 'short' });
+  const known = (history.completeFrom - history.from) / history.stepMs;
+  const lost = known > 0 && (
+    <p class="quiet">
+      Counts from before {timeOf(known)} may be missing, because a process has started or slots have moved.
+    </p>
+  );
+  if (groups.length === 0) {
+    const text = lost
+      ? `There is no record that anybody ${KINDS[by]}.`
+      : `Nobody ${KINDS[by]} in the last hour.`;
+    return history.missing.length > 0 ? null : (
+      <>
+        <Empty>{text}</Empty>
+        {lost}
+      </>
+    );
+  }
   const minutes = groups[0].counts.length;
   const chosen = cell ?? { prefix: groups[0].prefix, minute: minutes - 1 };
   const row = Math.max(
     0,
     groups.findIndex(({ prefix }) => prefix === chosen.prefix),
   );
-  const timeOf = (minute: number): string =>
-    new Date(history.from + minute * history.stepMs).toLocaleTimeString('en-GB', { timeStyle: 'short' });
   const move = (event: KeyboardEvent): void => {
     const [down, right] = STEPS[event.key] ?? [0, 0];
     if (down === 0 && right === 0) return;
@@ -94,7 +109,7 @@ function HeatMap({ history, by, cell, onCell }: HeatMapProps) {
       <NewestInView>
         <div class="heat" role="grid" aria-label="Busy locks by minute" onKeyDown={move}>
           {groups.map((group) => (
-            <HeatRow key={group.prefix} {...{ groups, group, max, chosen, timeOf, onCell }} />
+            <HeatRow key={group.prefix} {...{ groups, group, max, known, chosen, timeOf, onCell }} />
           ))}
         </div>
         <p class="quiet times">
@@ -104,6 +119,7 @@ function HeatMap({ history, by, cell, onCell }: HeatMapProps) {
         </p>
       </NewestInView>
       <Legend max={max} what={KINDS[by]} />
+      {lost}
       <CellLocks group={groups[row]} minute={chosen.minute} time={timeOf(chosen.minute)} what={KINDS[by]} />
     </>
   );
@@ -162,12 +178,14 @@ interface HeatRowProps {
   readonly groups: readonly Group[];
   readonly group: Group;
   readonly max: number;
+  /** The first minute whose counts are complete. */
+  readonly known: number;
   readonly chosen: Cell;
   readonly timeOf: (minute: number) => string;
   readonly onCell: (cell: Cell) => void;
 }
 
-function HeatRow({ groups, group, max, chosen, timeOf, onCell }: HeatRowProps) {
+function HeatRow({ groups, group, max, known, chosen, timeOf, onCell }: HeatRowProps) {
   const { prefix, counts, locks } = group;
   return (
     <div role="row">
@@ -177,16 +195,18 @@ function HeatRow({ groups, group, max, chosen, timeOf, onCell }: HeatRowProps) {
       </span>
       {counts.map((value, minute) => {
         const isChosen = chosen.prefix === prefix && chosen.minute === minute;
+        const isPartial = minute < known;
+        const label = `${timeOf(minute)}: ${!isPartial ? count(value) : value === 0 ? 'unknown' : `at least ${count(value)}`}`;
         return (
           <span
             key={minute}
             id={idOf(groups, { prefix, minute })}
             role="gridcell"
-            class={`level-${levelOf(value, max)}`}
+            class={`level-${levelOf(value, max)}${isPartial ? ' unknown' : ''}`}
             tabIndex={isChosen ? 0 : -1}
             aria-selected={isChosen}
-            aria-label={`${timeOf(minute)}: ${count(value)}`}
-            title={`${timeOf(minute)}: ${count(value)}`}
+            aria-label={label}
+            title={label}
             onClick={() => onCell({ prefix, minute })}
           />
         );
@@ -207,7 +227,7 @@ function CellLocks({ group, minute, time, what }: CellLocksProps) {
   if (locks.length === 0)
     return (
       <Empty>
-        At {time} nobody {what} in this group. Choose a coloured cell.
+        There is no record that anybody {what} in this group at {time}. Choose a coloured cell.
       </Empty>
     );
   return (

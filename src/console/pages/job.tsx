@@ -6,10 +6,9 @@ import { Older } from '../older.tsx';
 import { Empty, Loaded, Name, Table } from '../parts.tsx';
 import { linkToLock } from '../route.ts';
 import { jobPath, readFirings } from '../state/jobs.ts';
-import { useWallTime } from '../state/live.ts';
 import { usePages } from '../state/pages.ts';
 import type { Firing } from '../../protocol/responses.ts';
-import { type Rejection, request } from '../state/service.ts';
+import { type Rejection, request, serviceTimeAt } from '../state/service.ts';
 import { FIRING_COLUMNS, FiringCells } from './firing.tsx';
 
 const EVERY_MS = 2_000;
@@ -25,11 +24,13 @@ interface Change {
   readonly key: string;
   /** The record as it was when the dialog opened. Undefined for a key that the admin has typed. */
   readonly shown?: Firing;
+  /** Why a typed key or the job's name may be a mistake. */
+  readonly doubts?: readonly string[];
 }
 
 export function JobPage({ name, mayChange }: { readonly name: string; readonly mayChange: boolean }) {
   const firings = usePages(name, (query) => readFirings(name, query), EVERY_MS);
-  const now = useWallTime(firings, firings.isPaused);
+  const now = serviceTimeAt(firings.at);
   const [change, setChange] = useState<Change>();
   const [report, setReport] = useState<ComponentChildren>();
   return (
@@ -40,7 +41,13 @@ export function JobPage({ name, mayChange }: { readonly name: string; readonly m
       <p>
         A job. <a href={linkToLock(name)}>Its lock</a> shows who runs it or waits for it, and its history.
       </p>
-      {mayChange && <SkipForm onSubmit={(key) => setChange({ action: 'skip', key })} />}
+      {mayChange && (
+        <SkipForm
+          onSubmit={(key) =>
+            setChange({ action: 'skip', key, doubts: doubtsAbout(key, firings.value?.items ?? []) })
+          }
+        />
+      )}
       <Result>{report}</Result>
       <Loaded live={firings} what="the firings" isPaused={firings.isPaused}>
         {({ items }) =>
@@ -67,6 +74,16 @@ export function JobPage({ name, mayChange }: { readonly name: string; readonly m
       )}
     </>
   );
+}
+
+/** A skip under another name or key than the job's own has no effect, and the firing runs. */
+function doubtsAbout(key: string, firings: readonly Firing[]): string[] {
+  return [
+    ...(firings.some(({ attempts }) => attempts > 0)
+      ? []
+      : ['No run of this job has a record, but I have checked its name.']),
+    ...(key === key.trim() ? [] : ['The spaces around the key are intended.']),
+  ];
 }
 
 function SkipForm({ onSubmit }: { readonly onSubmit: (key: string) => void }) {
@@ -160,6 +177,11 @@ function ChangeDialog({ name, change, onEnd }: ChangeDialogProps) {
       onClose={(isDone) => onEnd(isDone ? report : undefined)}
     >
       <p>{consequenceOf(change)}</p>
+      {change.doubts?.map((doubt) => (
+        <label key={doubt} class="check warn">
+          <input type="checkbox" required /> {doubt}
+        </label>
+      ))}
     </Confirm>
   );
 }

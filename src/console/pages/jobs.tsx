@@ -4,11 +4,11 @@ import { count, counted } from '../format.ts';
 import { Pager } from '../pager.tsx';
 import { Empty, Loaded, Name, Since, Table } from '../parts.tsx';
 import { linkTo, linkToJob } from '../route.ts';
-import { failedFirst, hasFailed } from '../state/jobs.ts';
-import { useLive, useWallTime } from '../state/live.ts';
+import { findJobs, hasFailures } from '../state/jobs.ts';
+import { useLive } from '../state/live.ts';
 import type { Job } from '../../protocol/responses.ts';
-import { type Page, pageOf, readPageNumber, readSection } from '../state/sections.ts';
-import { requestShared } from '../state/service.ts';
+import { pageOf, readPageNumber } from '../state/sections.ts';
+import { serviceTimeAt } from '../state/service.ts';
 import { useTyping } from '../state/typing.ts';
 import { FIRING_COLUMNS, FiringCells } from './firing.tsx';
 
@@ -58,12 +58,15 @@ interface View {
 
 function FoundJobs(view: View) {
   const { prefix, cursor } = view;
-  const list = useLive(JSON.stringify([prefix, cursor]), (age) => find(view, age), EVERY_MS);
-  const now = useWallTime(list);
+  const list = useLive(JSON.stringify([prefix, cursor]), (age) => findJobs(prefix, cursor, age), EVERY_MS);
+  const now = serviceTimeAt(list.at);
   return (
     <Loaded live={list} what="the jobs">
-      {({ items, nextCursor }) => (
+      {({ items, nextCursor, missing }) => (
         <>
+          {missing.length > 0 && (
+            <p class="state warn">The jobs of shard {missing.join(' and ')} are not listed.</p>
+          )}
           {(nextCursor !== undefined || cursor !== '') && (
             <p class="state warn">
               <span>
@@ -80,7 +83,7 @@ function FoundJobs(view: View) {
             <JobTable view={view} jobs={items} now={now} />
           ) : (
             <Empty>
-              {prefix === '' && cursor === ''
+              {prefix === '' && cursor === '' && missing.length === 0
                 ? 'No job has a record. A job appears when a client runs it with once.'
                 : 'No job matches.'}{' '}
               {prefix !== '' && (
@@ -109,14 +112,14 @@ interface JobTableProps {
 
 function JobTable({ view: { prefix, cursor, page: wanted }, jobs, now }: JobTableProps) {
   const { items, page, pages } = pageOf(jobs, wanted);
-  const failed = jobs.filter(({ last }) => hasFailed(last)).length;
+  const failing = jobs.filter(hasFailures).length;
   return (
     <>
       <Table
-        caption={`${counted(jobs.length, 'job')}, ${failed === 0 ? 'none' : count(failed)} failed or lost`}
-        columns={['Job', 'Latest firing', ...FIRING_COLUMNS]}
+        caption={`${counted(jobs.length, 'job')}, ${failing === 0 ? 'none' : count(failing)} failed or lost`}
+        columns={['Job', 'Latest firing', ...FIRING_COLUMNS, 'Failed in 24 h']}
       >
-        {items.map(({ name, last }) => (
+        {items.map(({ name, last, failed }) => (
           <tr key={name}>
             <th scope="row">
               <a href={linkToJob(name)}>
@@ -127,6 +130,7 @@ function JobTable({ view: { prefix, cursor, page: wanted }, jobs, now }: JobTabl
               <Name text={last.key} />
             </td>
             <FiringCells firing={last} now={now} />
+            <td class="bad">{failed && <FailedKeys {...failed} />}</td>
           </tr>
         ))}
       </Table>
@@ -139,12 +143,11 @@ function JobTable({ view: { prefix, cursor, page: wanted }, jobs, now }: JobTabl
   );
 }
 
-async function find({ prefix, cursor }: View, maxAgeS: number): Promise<Page<Job>> {
-  const section = await readSection(cursor, async (parameters) => {
-    type Response = { readonly jobs: readonly Job[]; readonly nextCursor?: string };
-    const query = new URLSearchParams({ prefix, ...parameters });
-    const { jobs, nextCursor } = await requestShared<Response>(`jobs?${query}`, maxAgeS);
-    return { items: jobs, nextCursor };
-  });
-  return { ...section, items: failedFirst(section.items) };
+function FailedKeys({ count: all, firings }: NonNullable<Job['failed']>) {
+  return (
+    <>
+      <Name text={firings.map(({ key }) => key).join(', ')} />
+      {all > firings.length && ` and ${counted(all - firings.length, 'other')}`}
+    </>
+  );
 }

@@ -1,14 +1,12 @@
 /** The overview: health, activity, shards, processes and gateways. */
 import { useMemo, useRef } from 'preact/hooks';
 import type { ProcessActivity, Cluster, ClusterActivity, Process } from '../../protocol/responses.ts';
-import { alertsOf } from '../state/alerts.ts';
 import { useActivity, useCluster } from '../state/cluster.ts';
-import type { Live } from '../state/live.ts';
 import { Failed, Loaded, Name, State, Table } from '../parts.tsx';
-import { type Problem, problemsOf } from '../state/problems.ts';
 import { type Rates, ratesBetween, sum } from '../state/rates.ts';
-import { count, counted, rate } from '../format.ts';
+import { count, rate } from '../format.ts';
 import { Charts } from './charts.tsx';
+import { Health } from './health.tsx';
 import { ShardTable } from './shards.tsx';
 
 export function OverviewPage({ query }: { readonly query: URLSearchParams }) {
@@ -57,52 +55,6 @@ function useRates(activity: ClusterActivity | undefined): Rates | undefined {
     before.current = new Map(activity.processes.map((one) => [one.process, one]));
     return rates.current;
   }, [activity]);
-}
-
-interface HealthProps {
-  readonly cluster: Live<Cluster>;
-  readonly activity: Live<ClusterActivity>;
-  readonly rates: Rates | undefined;
-}
-
-/** Reports good health only if both sources are current. */
-function Health({ cluster, activity, rates }: HealthProps) {
-  const counters = activity.value;
-  const state = cluster.rejection ? undefined : cluster.value;
-  const problems: Problem[] = [];
-  if (state) problems.push(...problemsOf(state, activity.rejection ? undefined : rates));
-  if (state && counters && !activity.rejection) problems.push(...alertsOf(state, counters, rates?.p99));
-  if (cluster.rejection ?? activity.rejection)
-    problems.push({ isBad: true, text: 'Health is unknown, because the service did not report its state.' });
-  if (problems.length > 0) return <Problems problems={problems} />;
-  if (state === undefined || counters === undefined) {
-    return (
-      <p role="status" class="state quiet loading">
-        Checking health…
-      </p>
-    );
-  }
-  const { shards, slots } = state;
-  return (
-    <p class="state good">
-      All is well: no alert condition is met, {counted(shards.length, 'shard')}{' '}
-      {shards.length === 1 ? 'is up' : 'are up'}, and all {count(slots)} slots have an owner.
-    </p>
-  );
-}
-
-function Problems({ problems }: { readonly problems: readonly Problem[] }) {
-  return (
-    <ul class="problems" aria-label="What is wrong">
-      {[...problems]
-        .sort((a, b) => Number(b.isBad) - Number(a.isBad))
-        .map(({ isBad, text, alert }) => (
-          <li key={text} class={isBad ? 'state bad' : 'state warn'}>
-            <span>{text}</span> {alert && <code title="The alert with this condition">{alert}</code>}
-          </li>
-        ))}
-    </ul>
-  );
 }
 
 interface FiguresProps {

@@ -47,7 +47,7 @@ export function ShardsPage() {
 function Move({ status }: { readonly status: ShardsStatus }) {
   const { version, at, by, paused, movesPerSecond, slotsToMove, obstacles } = status;
   const change = version === 0 ? '' : `Last changed at ${moment(at)}${by === '' ? '' : ` by ${by}`}.`;
-  if (slotsToMove === 0) return <p class="state good">No slots are moving. {change}</p>;
+  if (slotsToMove === 0) return <p class="state quiet">No slots are moving. {change}</p>;
   const total = status.slotsInChange;
   const isStopped = paused || obstacles.length > 0;
   return (

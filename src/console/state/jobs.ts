@@ -1,19 +1,36 @@
 /** Reads jobs and their firings, and puts the jobs in order. */
-import type { Firing, Job } from '../../protocol/responses.ts';
-import type { Page } from './sections.ts';
-import { readNamed } from './service.ts';
+import type { Firing, Job, JobList } from '../../protocol/responses.ts';
+import { type Page, readSection } from './sections.ts';
+import { readNamed, requestShared } from './service.ts';
 
-const RANK_OF_OUTCOME = { failed: 0, lost: 0, running: 1, succeeded: 2 } as const;
+export interface FoundJobs extends Page<Job> {
+  /** The shards that are down, whose jobs are left out. */
+  readonly missing: readonly string[];
+}
+
 const collator = new Intl.Collator('en', { numeric: true });
 
 export function hasFailed({ outcome }: Firing): boolean {
   return outcome === 'failed' || outcome === 'lost';
 }
 
-/** Failed and lost jobs first, then running ones, each by name. */
-export function failedFirst(jobs: readonly Job[]): Job[] {
-  const rankOf = ({ last }: Job): number => RANK_OF_OUTCOME[last.outcome];
-  return jobs.toSorted((a, b) => rankOf(a) - rankOf(b) || collator.compare(a.name, b.name));
+/** Whether its latest firing has failed, or another in the last 24 hours. */
+export function hasFailures({ last, failed }: Job): boolean {
+  return failed !== undefined || hasFailed(last);
+}
+
+/** Returns one section of the jobs: those with failures first, then running ones, each by name. */
+export async function findJobs(prefix: string, cursor: string, maxAgeS: number): Promise<FoundJobs> {
+  const missing = new Set<string>();
+  const { items, nextCursor } = await readSection(cursor, async (parameters) => {
+    const query = new URLSearchParams({ prefix, ...parameters });
+    const list = await requestShared<JobList>(`jobs?${query}`, maxAgeS);
+    for (const shard of list.missing ?? []) missing.add(shard);
+    return { items: list.jobs, nextCursor: list.nextCursor };
+  });
+  const rankOf = (job: Job): number => (hasFailures(job) ? 0 : job.last.outcome === 'running' ? 1 : 2);
+  const sorted = items.toSorted((a, b) => rankOf(a) - rankOf(b) || collator.compare(a.name, b.name));
+  return { items: sorted, nextCursor, missing: [...missing] };
 }
 
 /** A job's path after `/v1/`. */

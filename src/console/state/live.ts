@@ -1,7 +1,7 @@
 /** Keeps a page's data up to date while the page is visible. */
 import { createContext } from 'preact';
 import { useContext, useEffect, useState } from 'preact/hooks';
-import { Rejection, serviceTimeAt } from './service.ts';
+import { Rejection } from './service.ts';
 
 export interface Live<T> {
   /** The last response, or undefined before the first one. */
@@ -149,9 +149,4 @@ export function useNow(): number {
  */
 export function elapsedMs({ at, rejection }: Pick<Live<unknown>, 'at' | 'rejection'>, now: number): number {
   return rejection === undefined ? now - at : 0;
-}
-
-/** The service's time when the response arrived. */
-export function useWallTime({ at }: Live<unknown>, _isPaused = false): number {
-  return serviceTimeAt(at);
 }

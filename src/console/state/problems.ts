@@ -1,7 +1,7 @@
 /** Describes the cluster's problems in sentences, most serious first. */
-import type { Cluster, Process, Shard } from '../../protocol/responses.ts';
+import type { Cluster, LostProcess, Process, Shard } from '../../protocol/responses.ts';
 import type { Rates } from './rates.ts';
-import { counted, duration } from '../format.ts';
+import { counted, duration, moment } from '../format.ts';
 
 export interface Problem {
   readonly isBad: boolean;
@@ -14,6 +14,7 @@ export function problemsOf(cluster: Cluster, rates: Rates | undefined): Problem[
   const found = [
     ...cluster.shards.flatMap(ofShard),
     ...ofSlots(cluster),
+    ...cluster.lost.map(ofLost),
     ...cluster.processes.flatMap(ofProcess),
     ...ofOwners(cluster),
     ...ofRates(rates),
@@ -21,7 +22,7 @@ export function problemsOf(cluster: Cluster, rates: Rates | undefined): Problem[
   return found.sort((a, b) => Number(b.isBad) - Number(a.isBad));
 }
 
-function ofShard({ name, state, detail }: Shard): Problem[] {
+export function ofShard({ name, state, detail }: Shard): Problem[] {
   const why = detail === undefined ? '' : `: ${detail}`;
   if (state === 'down')
     return [
@@ -47,6 +48,10 @@ function ofSlots({ slots, shards, unowned }: Cluster): Problem[] {
   if (missing <= 0) return [];
   // Every move and handover leaves slots without an owner for a moment. `unowned` lists them if that lasts.
   return [notice(`Changing owners: ${counted(missing, 'slot')}. Requests for their locks wait.`)];
+}
+
+function ofLost({ address, at }: LostProcess): Problem {
+  return bad(`The process at ${address} vanished at ${moment(at)} without a clean stop.`);
 }
 
 function ofProcess({ address, self, link = 'up', linkDetail }: Process): Problem[] {

@@ -20,7 +20,8 @@
  * collected. The covers show whether all pages together have a gap, or whether two pages
  * include the same slot.
  *
- * In a page of jobs, an entry has `length:u16 json`, the job's last firing, in place of the state.
+ * In a page of jobs, an entry has `length:u16 json` in place of the state: the job's last firing, and the members
+ * that follow it in the API's object.
  *
  * The page for a `sessions` query has a filter (session-filter.ts) in place of entries, and the top bit of `next`.
  *

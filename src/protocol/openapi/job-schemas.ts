@@ -20,6 +20,14 @@ const firing = z
   .describe('The record of a firing. Its owner and times are those of the latest attempt');
 
 export const job = z.object({ name, firings: z.array(firing).describe('Newest first'), nextCursor });
-export const jobList = z.object({ jobs: z.array(z.object({ name, last: firing })), nextCursor });
+const failed = z
+  .object({ count: z.int().min(1), firings: z.array(firing).describe('The newest five') })
+  .optional()
+  .describe('The firings that failed or were lost in the last 24 hours, and have not run again');
+export const jobList = z.object({
+  jobs: z.array(z.object({ name, last: firing, failed })),
+  nextCursor,
+  missing: z.array(z.string()).optional().describe('With `partial`: the shards that are down, and left out'),
+});
 export const resetBody = z.strictObject({ key: firingKey });
 export const skipBody = z.strictObject({ key: firingKey, keepMs });

@@ -202,6 +202,10 @@ export const topHistory = z.object({
   by: z.enum(['contention', 'rate']),
   stepMs: durationMs,
   from: z.int().min(0).describe('The start of the first interval, in ms since 1970'),
+  completeFrom: z
+    .int()
+    .min(0)
+    .describe('Earlier intervals may lack counts, because slots have changed owners since'),
   locks: z.array(z.object({ name, counts: z.array(topCount).length(LIMITS.topHistoryMinutes) })),
   missing,
 });

@@ -110,6 +110,23 @@ export const jobs: Suite = (stage) => {
     expect((await call('reset')).body.code).toBe('lock_held');
   });
 
+  test('the listing has the latest run and the failures that have not run again', async () => {
+    const { http } = stage;
+    const name = 'nightly-failures';
+    const run = async (firing: string, outcome: 'succeeded' | 'failed'): Promise<void> =>
+      void (await finish(http, name, (await http.acquire(name, { firing })).body.lockToken, outcome));
+    const listed = async () => (await http.call('GET', `/v1/jobs?prefix=${name}`)).body.jobs[0];
+    await run('0', 'succeeded');
+    expect(await listed()).not.toHaveProperty('failed');
+    for (const firing of '1234567') await run(firing, 'failed');
+    await run('6', 'succeeded');
+    await http.call('POST', `${jobPath(name)}/skip`, { body: { key: 'next year' } });
+    expect(await listed()).toMatchObject({
+      last: { key: '6', outcome: 'succeeded' },
+      failed: { count: 6, firings: [...'75432'].map((key) => ({ key, outcome: 'failed' })) },
+    });
+  });
+
   test('a skip says so, and hides no other failure', async () => {
     const { http } = stage;
     const name = 'skipping';

@@ -68,7 +68,7 @@ describe.skipIf(etcdMissing)('three processes on etcd', () => {
       holder.getByText('out of date').waitFor(),
       overview.getByText('in 2 of 3 processes').waitFor(),
     ]);
-    expect(await overview.getByText('All is well').count()).toBe(0);
+    expect(await overview.getByText('No problem found').count()).toBe(0);
     expect(await barriersOn(overview)).toEqual([]);
     await victim.kill();
 
@@ -80,6 +80,8 @@ describe.skipIf(etcdMissing)('three processes on etcd', () => {
     await lock.getByText('1 claim released by force.').waitFor();
     const addresses = overview.getByRole('table', { name: 'Processes' }).getByRole('rowheader');
     await until(async () => expect(await addresses.allTextContents()).toHaveLength(2), { timeout: 60_000 });
+    await overview.getByText(`The process at ${victim.address} vanished`).waitFor();
+    expect(await overview.getByText('No problem found').count()).toBe(0);
   });
 
   test('during a failover, no page or report denies a deadlock, and no standby counts as blocked', async () => {

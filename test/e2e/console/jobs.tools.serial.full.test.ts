@@ -29,7 +29,9 @@ test('the list shows failed jobs first, and leads to the firings of a job', asyn
   await jobs.waitFor();
   expect(await jobs.locator('tbody tr').allInnerTexts()).toEqual(
     ['report.*failed', 'sync.*lost', 'import.*running', 'archive.*succeeded'].map((start) =>
-      expect.stringMatching(new RegExp(`^list/${start}\\s+[\\d: -]+\\s+[\\d.]+ m?s\\s+web-1\\s+1$`)),
+      expect.stringMatching(
+        new RegExp(`^list/${start}\\s+[\\d: -]+\\s+[\\d.]+ m?s\\s+web-1\\s+1\\s*(2027-01-04)?$`),
+      ),
     ),
   );
   expect(await barriersOn(page)).toEqual([]);
@@ -37,6 +39,20 @@ test('the list shows failed jobs first, and leads to the firings of a job', asyn
   await pressByKeyboard(page.getByRole('table', { name: '1 job,' }).getByRole('link'));
   const keys = page.getByRole('table', { name: 'Firings' }).getByRole('rowheader');
   await until(async () => expect(await keys.allTextContents()).toEqual(['2027-01-04', '2027-01-03']));
+  expect(await barriersOn(page)).toEqual([]);
+});
+
+test('a failure shows while the next firing runs, also on the overview', async () => {
+  await run('backup', 'monday', 'failed');
+  await run('backup', 'tuesday');
+  const page = await scene.open('#/jobs?prefix=backup');
+  await page
+    .getByRole('table', { name: '1 job, 1 failed' })
+    .getByRole('row', { name: /tuesday running .* monday$/ })
+    .waitFor();
+  await page.getByRole('link', { name: 'Overview' }).click();
+  await page.getByText(/failed: backup/).waitFor();
+  expect(await page.getByText('No problem found').count()).toBe(0);
   expect(await barriersOn(page)).toEqual([]);
 });
 
@@ -65,12 +81,18 @@ test('an admin skips a failed firing, and resets an old success', async () => {
 test('an admin skips a firing of a job that has no record', async () => {
   const page = await scene.open('#/jobs?prefix=holiday');
   await pressByKeyboard(page.getByRole('link', { name: 'Open the job holiday' }));
-  await page.getByLabel('Key of a firing to skip').fill('<b>24.12.');
+  await page.getByLabel('Key of a firing to skip').fill('<b>24.12. ');
   expect(await barriersOn(page)).toEqual([]);
   await pressByKeyboard(page.getByRole('button', { name: 'Skip a firing' }));
-  await pressByKeyboard(page.getByRole('dialog').getByRole('button', { name: 'Skip' }));
+  const dialog = page.getByRole('dialog');
+  for (const doubt of ['I have checked its name', 'The spaces around the key']) {
+    await pressByKeyboard(dialog.getByRole('button', { name: 'Skip' }));
+    await dialog.getByLabel(doubt).and(page.locator(':focus:invalid')).check();
+  }
+  expect(await barriersOn(page)).toEqual([]);
+  await pressByKeyboard(dialog.getByRole('button', { name: 'Skip' }));
   await page.getByRole('row', { name: '<b>24.12. skipped' }).waitFor();
-  expect((await scene.http.acquire('holiday', { firing: '<b>24.12.' })).body.code).toBe('already_succeeded');
+  expect((await scene.http.acquire('holiday', { firing: '<b>24.12. ' })).body.code).toBe('already_succeeded');
 });
 
 test("the duration of a running firing ignores the viewer's clock", async () => {

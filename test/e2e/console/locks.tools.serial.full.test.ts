@@ -143,6 +143,41 @@ test.for(['team/db', 'team?db', 'team 100%'])('a typed address opens the lock %s
   await page.getByRole('table', { name: 'Holder' }).getByText('the right one').waitFor();
 });
 
+test('sorting by age keeps the focus, and each holder shows its age', async () => {
+  for (const owner of ['a', 'b']) await acquire('aged', { ...LONG, mode: 'shared', owner });
+  const page = await open('#/locks?prefix=aged');
+  await pressByKeyboard(page.getByRole('link', { name: 'Held for' }));
+  await page.locator('th[aria-sort=descending] a:focus').waitFor();
+  await page.getByRole('link', { name: 'aged', exact: true }).click();
+  await page
+    .getByRole('table', { name: 'Holders' })
+    .getByRole('row', { name: /^b \d+ s \d+ min/ })
+    .waitFor();
+  await page.getByRole('button', { name: 'Release all 2' }).click();
+  await page.getByLabel('Reason').fill('  ');
+  await page.keyboard.press('Enter');
+  await page.locator('#reason:invalid').waitFor();
+  expect(await ownersOf('aged')).toEqual(['a', 'b']);
+});
+
+test('a ranked lock does not age beyond its data, and a new search drops it once it is released', async () => {
+  const page = await open('#/locks');
+  const holders = [{ owner: 'gone', fencingToken: 1, mode: 'exclusive', expiresInMs: 1_000 }];
+  const json = { locks: [{ name: 'ended', heldMs: 5_000, queueLength: 0, holders }], missing: [] };
+  await page.route('**/v1/top?by=held*', (route) => route.fulfill({ json }));
+  await page.reload();
+  const row = page.getByRole('row', { name: /^ended/ });
+  await row.waitFor();
+  await page
+    .getByText(/As of .*\(([2-9]|\d\d) s ago\)/)
+    .last()
+    .waitFor();
+  expect(await row.innerText()).toMatch(/^ended\s+5 s/);
+  json.locks = [];
+  await page.getByRole('button', { name: 'Search again' }).click();
+  await page.getByText('Longest held: none').waitFor();
+});
+
 test('a session is looked up without its id in a URL', async () => {
   const { sessionId } = (await scene.http.call('POST', '/v1/sessions', { body: { owner: 'worker-8' } })).body;
   const page = await open('#/access');
@@ -151,6 +186,9 @@ test('a session is looked up without its id in a URL', async () => {
   await page.keyboard.press('Enter');
   expect((await request).url()).not.toContain(sessionId);
   await page.getByText('worker-8: the session ends at').waitFor();
+  await page.getByLabel('Look up a session').fill(randomUUID());
+  await page.keyboard.press('Enter');
+  await page.getByText('or belongs to another principal').waitFor();
 });
 
 test('the search offers the page of a free lock, whose history loads to its end', async () => {

@@ -17,6 +17,9 @@ import { costMsOf } from './state-cost.ts';
 
 /** A page of firings ends after this size, which 1,000 records with usual keys and owners don't reach. */
 const FIRINGS_PAGE_BYTES_MAX = 256 * 1_024;
+/** The listing of jobs counts the failures of this long, and shows the newest few. */
+const FAILED_WINDOW_MS = 86_400_000;
+const FAILED_SHOWN_MAX = 5;
 
 const response = new OpResponse();
 
@@ -47,6 +50,7 @@ export class JobsPage {
   private readonly op: Op;
   private readonly query: JobsQuery;
   private readonly slots: number;
+  private readonly failedSince: number;
   private readonly bytes = new GrowingBytes();
   private readonly covered: number[] = [];
   private jobs = 0;
@@ -54,7 +58,8 @@ export class JobsPage {
   private hasEndedEarly = false;
 
   /** @param slots how many slots the cluster has */
-  constructor(op: Op, query: JobsQuery, slots: number) {
+  constructor(op: Op, query: JobsQuery, slots: number, wallMs: number) {
+    this.failedSince = wallMs - FAILED_WINDOW_MS;
     this.op = op;
     this.query = query;
     this.slots = slots;
@@ -76,10 +81,11 @@ export class JobsPage {
     this.covered.push(number);
     this.scanned += table?.jobs.size ?? 0;
     for (const key of table === undefined ? [] : this.firstKeys(number, table, now)) {
-      const last = lastOf(table!, table!.jobs.get(key)!, now);
       this.hasEndedEarly = this.isFull;
       if (this.hasEndedEarly) return;
-      addJobEntry(this.bytes, number, Buffer.from(key, 'latin1'), Buffer.from(renderFiring(last), 'latin1'));
+      const job = table!.jobs.get(key)!;
+      const members = renderFiring(lastOf(table!, job, now)) + this.renderFailed(table!, job, now);
+      addJobEntry(this.bytes, number, Buffer.from(key, 'latin1'), Buffer.from(members, 'latin1'));
       this.jobs++;
     }
     this.nextSlot++;
@@ -94,6 +100,20 @@ export class JobsPage {
 
   private get isFull(): boolean {
     return this.jobs >= this.query.limit || this.bytes.length >= LIMITS.listPageBytesMax;
+  }
+
+  /** Attempts of one job follow each other, so the search ends at the first that ended too long ago. */
+  private renderFailed(table: JobTable, job: Job, now: number): string {
+    const shown: string[] = [];
+    let count = 0;
+    for (let firing = job.failures > 0 ? job.newest : undefined; firing; firing = firing.older) {
+      this.scanned++;
+      if (firing.isSkipped || firing.outcome === 'running') continue;
+      if (firing.endedAt < this.failedSince) break;
+      if (firing.outcome === 'succeeded' || table.isGone(firing, now)) continue;
+      if (++count <= FAILED_SHOWN_MAX) shown.push(renderFiring(firing));
+    }
+    return count === 0 ? '' : `,"failed":{"count":${count},"firings":[${shown.join(',')}]}`;
   }
 
   /** The slot's first matching keys, in order: all of them, or more than the page takes. It never sorts many more. */
@@ -114,10 +134,9 @@ export class JobsPage {
   }
 }
 
-/** The newest record, unless that is a skip which would hide a failed or running attempt. */
+/** The latest attempt, so that the skip of a future firing hides no run. A job without one shows its newest skip. */
 function lastOf(table: JobTable, { latestAttempt: attempt, newest }: Job, now: number): Firing {
-  if (attempt !== undefined && attempt.outcome !== 'succeeded' && !table.isGone(attempt, now)) return attempt;
-  return firstShown(table, newest, now)!;
+  return attempt === undefined || table.isGone(attempt, now) ? firstShown(table, newest, now)! : attempt;
 }
 
 function firstShown(table: JobTable | undefined, from: Firing | undefined, now: number): Firing | undefined {

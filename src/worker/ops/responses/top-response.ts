@@ -21,6 +21,8 @@ import { costMsOf } from './state-cost.ts';
 export interface BusyWorker extends ScannedSlots {
   readonly activity: Activity;
   readonly longestHeld: LongestHeld;
+  /** When this worker last began to serve a slot. */
+  readonly servedAt: number;
 }
 
 /** A lock with events, as it was ranked. Its entry may belong to another lock by the time that it is described. */
@@ -49,7 +51,8 @@ export function* respondWithTop(
   const locks = yield* ranking
     ? heldLocks(worker, ranking.claims, query)
     : countedLocks(worker, prefix, query);
-  const found: TopResponse = { minute, locks, slots };
+  const tookSlotIn = slots.length > 0 ? Math.floor(worker.activity.minutesAt(worker.servedAt)) : 0;
+  const found: TopResponse = { minute, tookSlotIn, locks, slots };
   const start = writeJsonResponse(round.responses, op.id, JSON.stringify(found));
   round.add(op, 0, 0, start);
   return costMsOf(locks.length, round.responses.length - start);

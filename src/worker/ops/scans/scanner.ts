@@ -24,7 +24,7 @@ interface Shard extends ShardWith<'ownedSlots' | 'currentTerm'> {
 
 interface Host extends WorkerWith<'clock'> {
   readonly shards: readonly Shard[];
-  readonly slots: Pick<SlotRegistry, 'served' | 'restarts'>;
+  readonly slots: Pick<SlotRegistry, 'served' | 'servedAt' | 'restarts'>;
   readonly activity: Activity;
 }
 
@@ -40,7 +40,7 @@ export class SlotScanner implements Scanner {
     const { activity, clock, slots } = this.host;
     const { length } = slots.served.owned;
     if (query.type === 'list') return this.list(op, new ListingPage(op, query, length));
-    if (query.type === 'jobs') return this.list(op, new JobsPage(op, query, length));
+    if (query.type === 'jobs') return this.list(op, new JobsPage(op, query, length, clock.wallMs()));
     if (query.type === 'sessions') return this.list(op, new SessionsPage(op, query, length));
     const servedSlot = (number: number) => slots.served.owned[number]?.slot;
     const armedSlot = (number: number) => slots.restarts.complete(servedSlot(number));
@@ -49,6 +49,7 @@ export class SlotScanner implements Scanner {
       clock,
       longestHeld: this.longestHeld,
       slots: length,
+      servedAt: slots.servedAt,
       servedSlot,
       armedSlot,
     };
