@@ -1,5 +1,5 @@
 /**
- * Admits the HTTP requests of one route whose work grows with the stored data, such as listings. A few run at once,
+ * Admits the requests of one route whose work grows with the stored data, such as listings. A few run at once,
  * which bounds what they can put ahead of other ops in this thread, on the links and in the workers.
  *
  *   waiting ──a permit is free, and no lighter caller waits──► running ──► responded
@@ -23,10 +23,12 @@ export interface ExpensiveReadsSettings {
   readonly shedReport: Pick<ShedReport, 'count'>;
 }
 
-/** An HTTP request (api/transports/http/exchange.ts). */
+/** An HTTP request (api/transports/http/exchange.ts), or a listing on a WebSocket. */
 export interface ExpensiveRead {
   readonly identity: { readonly principal: string };
   readonly remoteEnd: { readonly address: string; readonly port: number };
+  /** The request id of the WebSocket's handshake. */
+  readonly socket?: string;
   readonly path: string;
   readonly query: string;
   readonly waiting: boolean;
@@ -52,8 +54,8 @@ interface Request {
 }
 
 export class ExpensiveReads {
+  readonly waitMsMax: number;
   private readonly settings: ExpensiveReadsSettings;
-  private readonly waitMsMax: number;
   private readonly usedMs = new RecentCallers<Demand>();
   /** Oldest first. */
   private readonly waiting = new Set<Request>();
@@ -76,7 +78,7 @@ export class ExpensiveReads {
     const { principal } = exchange.identity;
     const group = groupKeyOf({ principal, address });
     const query = `${exchange.path}?${exchange.query}`.slice(0, QUERY_CHARACTERS_MAX);
-    const keys = [group, `${group} ${address} ${port}`, `${group} ${query}`];
+    const keys = [group, `${group} ${address} ${exchange.socket ?? port}`, `${group} ${query}`];
     const used = keys.map((key) => this.usedMs.get(key, newReadDemand));
     const request: Request = { exchange, run, arrivedAt: now, used };
     const { onOver } = exchange;
@@ -157,12 +159,12 @@ export class ExpensiveReads {
 /** The exchange must still be waiting for its response. */
 export function reportShed(
   { shedReport }: ExpensiveReadsSettings,
-  { identity, remoteEnd }: ExpensiveRead,
+  { identity, remoteEnd, socket }: ExpensiveRead,
 ): void {
   shedReport.count('expensive_read', {
     principal: identity.principal,
     address: remoteEnd.address,
-    connection: 'http',
+    connection: socket ?? 'http',
   });
 }
 

@@ -22,6 +22,7 @@ import type { Places } from '../../storage/slots/places.ts';
 import type { Connections } from '../connections/connections.ts';
 import type { Identity } from '../identity/identity.ts';
 import type { Rejections } from '../identity/rejections.ts';
+import { ExpensiveReads } from './expensive-reads.ts';
 import { ADMIT, CHECK, sheds, type Verdict, type Waiting, WorkFlow } from './overload/flows.ts';
 import type { Overload } from './overload/overload.ts';
 import { MAYBE_STALE, type Restriction } from './restrictions.ts';
@@ -98,6 +99,8 @@ const NO_FLOW = new WorkFlow({ principal: '', address: '', connection: '' });
 
 export class Gate {
   readonly overload: Overload;
+  /** Admits the listings of locks, over HTTP and on sockets. */
+  readonly listings: ExpensiveReads;
   private readonly settings: GateSettings;
   private readonly connections: GateSettings['connections'];
   private readonly places: Places | undefined;
@@ -107,6 +110,7 @@ export class Gate {
     this.overload = settings.overload;
     this.connections = settings.connections;
     this.places = settings.places;
+    this.listings = new ExpensiveReads({ ...this.overload.settings, shedReport: this.overload.report });
   }
 
   /** Step 1, as of the request's arrival. If it is `excess`, respond with `rate_limited` and the rate's `waitMs`. */
@@ -133,14 +137,20 @@ export class Gate {
       );
       if (detail !== '') return { code: 'bad_request', detail };
     }
-    if (restriction !== undefined && !restriction.allows(op.kind)) {
-      if (restriction === MAYBE_STALE) this.overload.report.count('stall');
-      arrival.wasTurnedAway ||= restriction.code === 'draining';
-      return restriction;
-    }
+    if (restriction !== undefined && !restriction.allows(op.kind)) return this.turnAway(restriction, arrival);
     if (!this.overload.admits(op, arrival.flow, arrival.verdict)) return OVERLOADED;
     if (!this.isFull(op.kind, arrival)) return undefined;
     this.overload.report.countOp(op.kind, 'open_requests', arrival.flow.name);
+    return OVERLOADED;
+  }
+
+  /** Steps 3 to 5 for a listing on a socket. It then waits for `listings`, and checks the rights itself. */
+  rejectionOfListing(arrival: Arrival): Rejection | undefined {
+    const { restriction, verdict, flow } = arrival;
+    if (restriction !== undefined && !restriction.allows(Kind.list))
+      return this.turnAway(restriction, arrival);
+    if (!sheds(verdict, Kind.list)) return undefined;
+    this.overload.report.count(verdict.reason, flow.name);
     return OVERLOADED;
   }
 
@@ -237,6 +247,12 @@ export class Gate {
     if (detail === '') return undefined;
     settings.rejections.count('quota');
     return { code: 'quota_exceeded', detail };
+  }
+
+  private turnAway(restriction: Restriction, arrival: Arrival): Rejection {
+    if (restriction === MAYBE_STALE) this.overload.report.count('stall');
+    arrival.wasTurnedAway ||= restriction.code === 'draining';
+    return restriction;
   }
 
   private isFull(kind: number, { socketOpen, opens }: Arrival): boolean {

@@ -271,6 +271,24 @@ describe('namespaces', () => {
   });
 });
 
+test('a listing on a socket shows only what its key may read', async () => {
+  for (const name of ['a', 'team/a']) await call('admin', 'POST', lock(name), {});
+  await call('tenant', 'POST', lock('b'), {});
+  const list = async (who: Who, prefix = ''): Promise<unknown> => {
+    const client = await open(who, 'holdfast.v1.json');
+    client.ws.send(JSON.stringify({ id: 1, op: 'list', prefix }));
+    const [{ code, locks }] = await jsonResponses(client, 1);
+    client.ws.close();
+    await client.end();
+    return code ?? (locks as { name: string }[]).map(({ name }) => name);
+  };
+  expect([await list('team'), await list('tenant'), await list('team', 'a')]).toEqual([
+    ['team/a'],
+    ['b'],
+    'forbidden',
+  ]);
+});
+
 function open(who: Who, protocol: string): Promise<Client> {
   return Client.open(rig.url, protocol, bearer(who));
 }

@@ -26,7 +26,13 @@ export interface RequestHost {
   /** The watch has ended. */
   unwatched(watch: WatchRequest): void;
   respond(clientId: ClientId | null, status: number, members: string, inArray: boolean): void;
-  fault(clientId: ClientId | null, code: ErrorCode, inArray: boolean, request: JsonRequest): void;
+  fault(
+    clientId: ClientId | null,
+    code: ErrorCode,
+    inArray: boolean,
+    request: JsonRequest,
+    detail?: string,
+  ): void;
   event(text: string): void;
   /** Logs a server error. Returns the `requestId` member to append to the response. */
   failed(clientId: ClientId | null, code: ErrorCode, request: JsonRequest): string;

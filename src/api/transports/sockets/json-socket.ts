@@ -10,7 +10,7 @@
  */
 import { CODES, type ErrorCode, type Problem } from '../../../platform/errors.ts';
 import { LIMITS } from '../../../platform/limits.ts';
-import { Kind, type Op, OpFlag } from '../../../platform/op.ts';
+import { Kind, Op, OpFlag } from '../../../platform/op.ts';
 import {
   OpResponse,
   type ResponseBytes,
@@ -46,6 +46,7 @@ import { OpenSpans } from './open-spans.ts';
 import { mayHoldLock } from '../../multi-step/orphans.ts';
 import { RequestTable } from './request-table.ts';
 import { QueuedWaits } from './silent-waiters.ts';
+import { readListRequest, SocketListings } from './socket-listings.ts';
 import type { SocketWriter } from './socket-writer.ts';
 import { UntrackedWaits } from './untracked-waits.ts';
 import type { AdmitSteps, OpenRequest, Responder } from '../../connections/open-request.ts';
@@ -83,6 +84,8 @@ export class JsonSocket implements Connection, RequestHost {
   /** Open multi-op requests by client id, and registered watches by their JSON-quoted lock name. */
   private readonly coordinated = new Map<ClientId, CoordinatedRequest>();
   private readonly watches = new Map<string, WatchRequest>();
+  /** undefined until the first `list`. */
+  private listings: SocketListings | undefined;
   /** undefined if tracing is off. */
   private readonly spans: OpenSpans | undefined;
   /** Rendered messages, until they are flushed. */
@@ -189,13 +192,14 @@ export class JsonSocket implements Connection, RequestHost {
   }
 
   closeWhenIdle(isTimeUp: boolean): void {
-    if (isTimeUp || (this.requests.size === 0 && this.coordinated.size === 0 && this.held.isEmpty))
-      this.shutDown();
+    const isIdle = this.requests.size === 0 && this.coordinated.size === 0 && this.held.isEmpty;
+    if (isTimeUp || (isIdle && (this.listings?.isEmpty ?? true))) this.shutDown();
   }
 
   shutDown(): void {
     this.untracked.trackAll();
     for (const { id } of this.requests.all()) this.reject(id, 'outcome_unknown');
+    this.listings?.close();
     this.flush();
     this.writer.end(1012, 'this process is shutting down');
   }
@@ -208,6 +212,7 @@ export class JsonSocket implements Connection, RequestHost {
 
   private end(): void {
     this.queued.clear();
+    this.listings?.close();
     this.untracked.trackAll();
     this.spans?.endAll();
     // Claims with generated tokens must be released now, so keep waiting for these responses.
@@ -284,8 +289,9 @@ export class JsonSocket implements Connection, RequestHost {
     const isExempt = fields.op === 'ping' && this.namesCluster;
     if (!this.isAdmitted(clientId, kind, inArray, isExempt)) return;
     if (fields.op === 'ping') return this.ping(clientId, fields, inArray);
+    if (fields.op === 'list') return this.list(clientId, fields, inArray);
     if (kind === undefined) {
-      const detail = `must be one of ${[...SOCKET_OPS.keys(), 'ping', 'cancel'].join(', ')}`;
+      const detail = `must be one of ${[...SOCKET_OPS.keys(), 'list', 'ping', 'cancel'].join(', ')}`;
       return this.rejected(clientId, 'unknown op', [{ pointer: '/op', detail }], inArray);
     }
     builder.clear();
@@ -310,7 +316,9 @@ export class JsonSocket implements Connection, RequestHost {
     inArray: boolean,
     isExempt = false,
   ): boolean {
-    if (this.requests.has(clientId) || (this.coordinated.size > 0 && this.coordinated.has(clientId))) {
+    const isInUse =
+      this.requests.has(clientId) || (this.coordinated.size > 0 && this.coordinated.has(clientId));
+    if (isInUse || this.listings?.has(clientId)) {
       const detail = 'another open request has this id';
       this.rejected(null, detail, [{ pointer: '/id', detail }], inArray);
       return false;
@@ -389,6 +397,15 @@ export class JsonSocket implements Connection, RequestHost {
       : '';
     if (this.canMove) members += `,"load":${load()}${region ? `,"region":"${region}"` : ''}`;
     this.respond(clientId, 200, members, inArray);
+  }
+
+  private list(clientId: ClientId, fields: Fields, inArray: boolean): void {
+    const problems: Problem[] = [];
+    const request = readListRequest(fields, this.context.routing.slots, problems);
+    if (request === undefined) return this.rejected(clientId, 'the request is malformed', problems, inArray);
+    this.spans?.begin(clientId, Object.assign(new Op(), { kind: Kind.list }), fields.traceparent);
+    this.listings ??= new SocketListings(this.context, this, this.writer, this.arrival);
+    this.listings.add(clientId, request, inArray);
   }
 
   private finish(id: number): KeptRequest | undefined {

@@ -25,6 +25,11 @@ export class SocketWriter {
     this.backlog = backlog;
   }
 
+  /** What the kernel has not accepted yet. */
+  get unsentBytes(): number {
+    return this.waiting;
+  }
+
   send(message: Uint8Array, isBinary: boolean): void {
     if (this.closed) return;
     const result = this.ws.send(message, isBinary);
