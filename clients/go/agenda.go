@@ -40,7 +40,8 @@ func (a *agenda) update(k *call) {
 	}
 	if k.isInFlight && k.isRenewal() {
 		a.halfways.set(&k.halfway, rankOf(k.firstSentAt)+k.giveUpAt.Sub(k.firstSentAt)/2)
-	} else if k.isInFlight {
+	} else if k.isInFlight && k.Op != "list" && k.Op != "force" {
+		// A listing is slow on any server, and a forced release can't be sent again.
 		a.delays.set(&k.delay, k.delayedAt(0))
 	}
 	if !k.waitUntil.IsZero() && k.sends > 1 && k.isUnconfirmed() {

@@ -98,6 +98,11 @@ func (c *Client) query(ctx context.Context, r request) (*message, error) {
 	if err := checkName(r.Name); err != nil {
 		return nil, err
 	}
+	return c.ask(ctx, r)
+}
+
+// ask returns the response if it is a success.
+func (c *Client) ask(ctx context.Context, r request) (*message, error) {
 	var response *message
 	k := &call{request: r, giveUpAt: time.Now().Add(c.conn.timeout)}
 	err := c.await(ctx, func(finish func(*Error)) {

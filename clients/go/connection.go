@@ -56,7 +56,8 @@ type listener interface {
 }
 
 // connection has the open calls of a client, and its link to a server. A new link sends all open
-// calls again, in order and with the same tokens, so nothing takes effect twice.
+// calls again, in order and with the same tokens, so nothing takes effect twice. A forced release has no
+// token, so it fails with "outcome_unknown" instead.
 //
 //	idle ─► dialing ─► linked ─► dialing              the link broke
 //	           │          └────► linked and dialing   the server is silent, drains, can't serve or asks for a move
@@ -168,6 +169,10 @@ func (c *connection) startTicks() {
 
 // send gives each copy a new id, so a response is never taken for that of a later copy.
 func (c *connection) send(k *call) {
+	if k.mayHaveForced() {
+		c.finish(k, nil, unavailable("its connection was replaced"))
+		return
+	}
 	c.register(k)
 	defer c.agenda.update(k)
 	if c.link == nil {
@@ -211,6 +216,9 @@ func (c *connection) forget(k *call) bool {
 }
 
 func (c *connection) finish(k *call, response *message, err *Error) {
+	if err != nil && k.mayHaveForced() {
+		err = unknownOutcome(err)
+	}
 	if c.forget(k) {
 		k.done(response, err)
 	}
@@ -294,6 +302,8 @@ func (c *connection) responded(k *call, m *message) {
 		if k.queued != nil {
 			k.queued()
 		}
+	} else if k.Op == "force" && m.Code == "outcome_unknown" {
+		c.finish(k, nil, unknownOutcome(errorOf(m)))
 	} else if m.Code == "" || !c.retry(k, m) {
 		c.finish(k, m, nil)
 	}
@@ -372,7 +382,7 @@ func (c *connection) dialed(ctx context.Context, d *dialer, rejection *Error) *l
 		return nil
 	}
 	if found == nil && rejection == nil {
-		// An HTTP call has found another cluster or a newer copy meanwhile.
+		// All links that were found lead to another cluster, or to an older copy.
 		c.dial()
 		return nil
 	}

@@ -66,6 +66,9 @@ func (e *Error) Is(target error) bool {
 
 // errorOf converts a response that has a code to an error.
 func errorOf(m *message) *Error {
+	if len(m.Errors) > 0 && m.Errors[0].Pointer == "/op" {
+		return &Error{Code: "server_too_old", Message: "the server is too old for this call: upgrade it to the version of this client"}
+	}
 	text := m.Code
 	if m.Detail != "" {
 		text += ": " + m.Detail

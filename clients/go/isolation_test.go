@@ -7,7 +7,6 @@ import (
 	"io"
 	"log/slog"
 	"net"
-	"net/http"
 	"net/url"
 	"sync/atomic"
 	"testing"
@@ -92,14 +91,6 @@ func TestAnAddressThatAcceptsButNeverRespondsIsSkipped(t *testing.T) {
 		return []net.IPAddr{{IP: net.IPv4(127, 0, 0, 2)}, {IP: net.IPv4(127, 0, 0, 1)}}, nil
 	}
 	mustLock(t, acquireLater(background, client))
-
-	client.conn.lastAddress.Store("")
-	s.intercept(func(w http.ResponseWriter, _ *http.Request) bool {
-		io.WriteString(w, `{"name":"a","released":1}`)
-		return true
-	})
-	_, err = client.ForceRelease(background, "a", "test")
-	is(t, err, nil)
 }
 
 func TestAnAdoptionSendsOneNewTokenInAllItsCopies(t *testing.T) {
@@ -133,23 +124,7 @@ func TestACancelledAdoptionReleasesOnlyItsNewToken(t *testing.T) {
 	equal(t, s.next("release").LockToken, request.NewLockToken)
 }
 
-func TestAListIsRetriedAfterAProxyErrorButAForcedReleaseIsNot(t *testing.T) {
+func TestAForcedReleaseOfTheFencingToken0IsNotSent(t *testing.T) {
 	t.Parallel()
-	s := newService(t)
-	var requests atomic.Int32
-	s.intercept(func(w http.ResponseWriter, _ *http.Request) bool {
-		io.WriteString(w, []string{`{"name":"a"}`, "{}", "<html>", `{"locks":[{"name":"a"}]}`}[requests.Add(1)-1])
-		return true
-	})
-	client := s.client()
-	_, err := client.ForceRelease(background, "a", "test")
-	equal(t, err.(*Error).Code, "outcome_unknown")
-	for state, err := range client.List(background, Filter{}) {
-		is(t, err, nil)
-		equal(t, state.Name, "a")
-	}
-	client.Close()
-	_, err = client.ForceRelease(background, "a", "test")
-	is(t, err, ErrClosed)
-	equal(t, requests.Load(), 4)
+	is(t, newService(t).client().ForceReleaseClaim(background, "a", "test", 0), ErrBadRequest)
 }

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"maps"
 	"math"
+	"slices"
 	"time"
 )
 
@@ -121,7 +122,7 @@ func (c *connection) checkDelays(now time.Time) {
 
 // move follows the server's request to look for one with fewer sockets.
 func (c *connection) move(below int) {
-	if c.cancelDial == nil && !c.isClosing && below > 0 {
+	if c.cancelDial == nil && !c.isClosing && below > 0 && !slices.ContainsFunc(c.calls(), (*call).mayHaveForced) {
 		c.moveBelow = below
 		c.turn(c.link.url)
 		c.dial()

@@ -13,6 +13,7 @@ const (
 	nameBytesMax      = 512
 	tokenBytesMax     = 64
 	ownerBytesMax     = 256
+	reasonBytesMax    = 256
 	metadataBytesMax  = 1_024
 )
 

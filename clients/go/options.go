@@ -232,7 +232,7 @@ func WithAPIKey(key string) Option {
 }
 
 // WithTokenFunc sets a function that returns the current access token. The client calls it for each
-// attempt to connect and each HTTP request, also concurrently, so it should cache its token. It must
+// attempt to connect, also concurrently, so it should cache its token. It must
 // return when its context ends.
 func WithTokenFunc(token func(context.Context) (string, error)) Option {
 	return func(s *settings) error {
@@ -300,10 +300,6 @@ func socketURLOf(given string) (string, error) {
 	}
 	shown := secretsOfURL.ReplaceAllString(given, "...")
 	return "", badRequest("the URL must be like http://127.0.0.1:7420, not %q", shown)
-}
-
-func httpURLOf(socketURL string) string {
-	return "http" + strings.TrimSuffix(socketURL[len("ws"):], "/v1/ws")
 }
 
 func headerValueOf(what, key string) (string, *Error) {

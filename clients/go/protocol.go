@@ -33,6 +33,9 @@ type request struct {
 	Owner        string          `json:"owner,omitempty"`
 	Metadata     json.RawMessage `json:"metadata,omitempty"`
 	Standby      bool            `json:"standby,omitempty"`
+	Reason       string          `json:"reason,omitempty"`
+	Prefix       string          `json:"prefix,omitempty"`
+	Cursor       string          `json:"cursor,omitempty"`
 
 	hasOwner bool // the caller has set Owner, even if to ""
 }
@@ -75,6 +78,10 @@ type message struct {
 	Reason       string   `json:"reason"`
 	Current      bool     `json:"current"`
 	Forced       []uint64 `json:"forced"`
+	Released     int      `json:"released"`
+
+	Locks      []*message `json:"locks"`
+	NextCursor string     `json:"nextCursor"`
 
 	Held        bool            `json:"held"`
 	Mode        string          `json:"mode"`

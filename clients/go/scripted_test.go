@@ -46,7 +46,7 @@ type received struct {
 // newService grants everything, except the manual ops.
 func newService(t *testing.T, manual ...string) *service {
 	s := &service{t: t, cluster: "cccccccccccccccc", storage: "etcd", manual: manual, requests: map[string]chan received{}}
-	for _, op := range []string{"acquire", "adopt", "renew", "release", "watch", "unwatch", "ping", "session.open", "session.keepalive", "session.end", "verify", "get"} {
+	for _, op := range []string{"acquire", "adopt", "renew", "release", "watch", "unwatch", "ping", "session.open", "session.keepalive", "session.end", "verify", "get", "force"} {
 		s.requests[op] = make(chan received, 10_000)
 	}
 	server := httptest.NewServer(s)

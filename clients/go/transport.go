@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// httpClient returns a client for one request or handshake. Call CloseIdleConnections after it.
+// httpClient returns a client for one handshake. Call CloseIdleConnections after it.
 func (s *settings) httpClient(dial func(ctx context.Context, network, address string) (net.Conn, error)) *http.Client {
 	return &http.Client{
 		Transport: &http.Transport{DialContext: dial, TLSClientConfig: s.tls},
@@ -60,38 +60,6 @@ func (s *settings) handshakeHeader(ctx context.Context) (http.Header, *Error) {
 		return *last, nil
 	}
 	return header, err
-}
-
-// liveAddress is an address that has responded.
-type liveAddress struct{ net.IPAddr }
-
-func (liveAddress) Close() error { return nil }
-
-// chooseAddress races health checks, because a request may not be safe to send twice, and because the
-// kernel also accepts connections for a frozen server.
-func (s *settings) chooseAddress(ctx context.Context, socketURL string) (net.IPAddr, error) {
-	probe, err := http.NewRequest(http.MethodGet, httpURLOf(socketURL)+"/healthz", nil)
-	if err != nil {
-		return net.IPAddr{}, err
-	}
-	ips, err := s.addressesOf(ctx, probe.URL.Hostname(), socketURL)
-	if err != nil {
-		return net.IPAddr{}, err
-	}
-	if len(ips) == 1 {
-		return ips[0], nil
-	}
-	first, err := dialFirst(ctx, len(ips), func(ctx context.Context, i int) (liveAddress, error) {
-		client := s.httpClient(dialerOf(ips[i]))
-		defer client.CloseIdleConnections()
-		response, err := client.Do(probe.Clone(ctx))
-		if err != nil {
-			return liveAddress{}, err
-		}
-		return liveAddress{ips[i]}, response.Body.Close()
-	})
-	s.lastAddress.Store(first.String())
-	return first.IPAddr, err
 }
 
 // dialerOf returns a function that connects to ip instead of the host that it is given.

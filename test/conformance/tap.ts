@@ -46,6 +46,8 @@ export class Tap {
   messages = 0;
   /** Makes new connections select no protocol after v1.0. */
   isOldServer = false;
+  /** The server gets this JSON op under a name that it doesn't know. */
+  unknownOp: string | undefined;
   /** Acts as a process that responds to pings, but holds renewals or rejects them. */
   renewalFault: 'holds' | 'moving' | undefined;
   /** The next so many frames with anything but pings never get a response. */
@@ -179,6 +181,8 @@ export class Tap {
         this.callsToHold--;
         return;
       }
+      if (this.unknownOp !== undefined)
+        return requests.forEach((one) => pass(one.op === this.unknownOp ? { ...one, op: 'unknown' } : one));
       const admitted: unknown[] = this.rejection === 'overloaded' ? ['ping', 'renew', 'release'] : ['ping'];
       const failed = requests.filter(({ op }) =>
         this.rejectsCalls ? !admitted.includes(op) : op === 'renew' && this.renewalFault,

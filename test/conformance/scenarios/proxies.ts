@@ -60,7 +60,7 @@ onEachTransport(
   async (scene, transport) => {
     const { witness } = stage;
     const client = await behindNginx(scene, transport, true);
-    const forcesByPath = transport === 'http' || scene.driver.language !== 'TypeScript';
+    const forcesByPath = transport === 'http';
     await witness.acquire(scene.name, { mode: 'shared' });
     for (const name of oddNames(scene.name)) {
       const lock = await client.acquire(name, { owner: 'own' });
@@ -81,7 +81,7 @@ const NO_ROUTE = 'HTTP/1.1 404 Not Found\r\ncontent-length: 0\r\nconnection: clo
 
 interface Firewall {
   /** What happens to the next connection that carries a matching chunk. */
-  next?: { readonly chunk: RegExp; readonly fault: 'forgets' | 'resets' | 'has no route' } | undefined;
+  next?: { readonly chunk: RegExp; readonly fault: 'forgets' | 'has no route' } | undefined;
 }
 
 async function behindFirewall(scene: Scene, transport?: Transport): Promise<[Client, Firewall]> {
@@ -94,7 +94,6 @@ async function behindFirewall(scene: Scene, transport?: Transport): Promise<[Cli
     near.on('data', (chunk) => {
       if (firewall.next?.chunk.test(String(chunk))) [fault, firewall.next] = [firewall.next.fault, undefined];
       if (fault === 'forgets') far.unpipe();
-      else if (fault === 'resets') near.destroy();
       else if (fault === 'has no route') near.end(NO_ROUTE);
       else far.write(chunk);
     });
@@ -116,34 +115,25 @@ scenario('calls only pause when a firewall forgets one connection after another'
   for (let i = 0; i < 3; i++) {
     firewall.next = { chunk: /^/, fault: 'forgets' };
     await client.get(prefix);
-    firewall.next = { chunk: /^GET \S*\/v1\/locks/, fault: 'forgets' };
+    const listsOverHttp = scene.driver.language === 'TypeScript';
+    firewall.next = { chunk: listsOverHttp ? /^GET \S*\/v1\/locks/ : /^/, fault: 'forgets' };
     expect(await client.list({ prefix })).toHaveLength(1);
     expect(firewall.next).toBeUndefined();
   }
 });
 
 scenario(
-  'the read before a forced release is retried, but the release is not',
+  "a proxy's single 404 is not taken for a changed path",
   async (scene) => {
-    const [client, firewall] = await behindFirewall(scene);
+    const [client, firewall] = await behindFirewall(scene, 'http');
     await scene.witness.acquire(scene.name);
-    firewall.next = { chunk: /^DELETE/, fault: 'resets' };
-    await expect(client.forceRelease(scene.name, 'test')).rejects.toMatchObject({ code: 'outcome_unknown' });
-    firewall.next = { chunk: /^GET \S*\/v1\/locks/, fault: 'resets' };
+    firewall.next = { chunk: /^GET \S*\/v1\/locks/, fault: 'has no route' };
     expect(await client.forceRelease(scene.name, 'test')).toBe(1);
     expect(firewall.next).toBeUndefined();
   },
   false,
-  ['Python', 'Go', 'Java'],
+  ['TypeScript'],
 );
-
-scenario("a proxy's single 404 is not taken for a changed path", async (scene) => {
-  const [client, firewall] = await behindFirewall(scene, 'http');
-  await scene.witness.acquire(scene.name);
-  firewall.next = { chunk: /^GET \S*\/v1\/locks/, fault: 'has no route' };
-  expect(await client.forceRelease(scene.name, 'test')).toBe(1);
-  expect(firewall.next).toBeUndefined();
-});
 
 scenario('a forced release outlasts a proxy that has no route for a while', async (scene) => {
   const { relay, witness, name } = scene;

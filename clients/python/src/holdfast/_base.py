@@ -9,7 +9,6 @@ import weakref
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from functools import partial
 from typing import Any, NamedTuple, cast
-from urllib.parse import quote, urlencode
 
 from . import _limits as limits
 from . import _runtime
@@ -223,29 +222,20 @@ class BaseClient(Acquirer):
         return self._query("verify", name, {"fencingToken": fencing_token_of(fencing_token)})
 
     def _list(self, prefix: str, owner: str | None, page_size: int, cursor: str | None) -> Operation:
-        query = {
-            "prefix": string_of("prefix", prefix, limits.NAME_BYTES_MAX) or None,
-            "owner": None if owner is None else string_of("owner", owner, limits.OWNER_BYTES_MAX),
+        request = {
+            "op": "list",
+            "prefix": string_of("prefix", prefix, limits.NAME_BYTES_MAX),
+            "owner": "" if owner is None else string_of("owner", owner, limits.OWNER_BYTES_MAX),
             "limit": integer_of("page_size", page_size, limits.PAGE_SIZE_MAX),
-            "cursor": cursor,
-        }
-        return self._http(None, query)
+        } | ({"cursor": cursor} if cursor else {})
+        core = self._core()
+        return Operation(core.runtime, partial(core.query, request), nothing_to_undo)
 
     def _force_release(self, name: str, reason: str, fencing_token: int | None) -> Operation:
-        # In a path, these would name another route.
-        if name_of(name) in ("", ".", ".."):
-            raise BadRequestError(f"the name of a lock must not be {name!r}")
-        query = {
-            "force": "true",
-            "reason": string_of("reason", reason, limits.REASON_BYTES_MAX),
-            "fencingToken": None if fencing_token is None else fencing_token_of(fencing_token),
-        }
-        return self._http(name, query)
-
-    def _http(self, forced: str | None, query: Message) -> Operation:
-        given = urlencode({key: value for key, value in query.items() if value is not None}, quote_via=quote)
-        core = self._core()
-        return Operation(core.runtime, partial(core.http, forced, given), nothing_to_undo)
+        fields: Message = {"reason": string_of("reason", reason, limits.REASON_BYTES_MAX)}
+        if fencing_token is not None:
+            fields["fencingToken"] = fencing_token_of(fencing_token)
+        return self._query("force", name, fields)
 
     def _close(self, release: bool, grace: Seconds | None, blocked_thread: int | None) -> list[Operation]:
         seconds = None if grace is None else seconds_of("grace", grace, 0, limits.GRACE_MAX)

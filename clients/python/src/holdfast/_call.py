@@ -60,6 +60,10 @@ class Call(Pending[Outcome]):
         for listener in listeners:
             listener(response)
 
+    def may_have_forced(self) -> bool:
+        """Whether it is a forced release without a response. Another copy could evict the next holder."""
+        return self.op == "force" and self.silent_for is not None
+
     def is_rejoining(self) -> bool:
         """Whether it is a wait that was sent again, and has not been confirmed as queued since."""
         is_unconfirmed = self.silent_for is not None or self.rejection is not None

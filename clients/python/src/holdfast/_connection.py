@@ -1,6 +1,7 @@
 """The open calls of a client, and its link to a server. Everything here runs on the runtime's thread.
 
 A new link sends all open calls again, in order and with the same tokens, so nothing takes effect twice.
+A forced release has no token, so it fails with `outcome_unknown` instead.
 
     idle -> dialing -> linked -> dialing                    the link broke
                |         |-----> linked and moving          the server has too many clients
@@ -17,17 +18,24 @@ import itertools
 import logging
 import math
 import time
-from functools import partial
 from typing import Protocol
 
 from . import _limits as limits
 from ._call import CUT_OFF, Call, Outcome
 from ._dialer import Dialer, Settings, backoff
-from ._errors import ClosedError, HoldfastError, UnavailableError, error_of, subject_of, unavailable_error
+from ._errors import (
+    ClosedError,
+    HoldfastError,
+    UnavailableError,
+    error_of,
+    subject_of,
+    unavailable_error,
+    unknown_outcome,
+)
 from ._flow_control import FlowControl
 from ._leaving import RENEWALS, Delays
 from ._link import PING, Link
-from ._loop import now, settle
+from ._loop import now
 from ._open_calls import OpenCalls
 from ._owner import process_owner
 from ._runtime import Runtime
@@ -130,18 +138,6 @@ class Connection:
             raise outcome
         return outcome
 
-    async def working_link(self, give_up_at: float) -> Link:
-        """For an asyncio task. Returns a link whose server has just responded."""
-        while True:
-            pong: asyncio.Future[Outcome] = self.runtime.loop.create_future()
-            call = Call({"op": "ping"}, give_up_at)
-            call.done = partial(settle, pong)
-            self.submit(call)
-            if isinstance(outcome := await pong, HoldfastError):
-                raise outcome
-            if self._link is not None:
-                return self._link
-
     def forget(self, call: Call) -> None:
         self._calls.remove(call)
         self._flow_control.backlog.pop(call.id, None)
@@ -160,6 +156,9 @@ class Connection:
 
     def send(self, call: Call) -> None:
         """Each copy gets a new id, so a response is never taken for that of a later copy."""
+        if call.may_have_forced():
+            self.finish(call, UnavailableError("Its connection was replaced"))
+            return
         self._register(call)
         if self._link is None:
             self._dial()
@@ -207,6 +206,8 @@ class Connection:
         if call.id not in self._open:
             return
         self.forget(call)
+        if call.may_have_forced() and isinstance(outcome, HoldfastError):
+            outcome = unknown_outcome(outcome)
         if call.done is not None:
             call.done(outcome)
         elif isinstance(outcome, HoldfastError):
@@ -228,16 +229,19 @@ class Connection:
             for call in self._flow_control.acknowledge():
                 self.send(call)
         elif message.get("event") == "move":
-            if self._dialing is None and self._moving is None and not self.is_closing:
+            if self._dialing is None and self._moving is None and self._may_move():
                 self._moving = self.runtime.spawn(self._move(link, message["below"]))
         elif number is None:
             self._listener.event(message)
+
+    def _may_move(self) -> bool:
+        return not self.is_closing and not any(call.may_have_forced() for call in self._open.values())
 
     def _responded(self, link: Link, call: Call, message: Message) -> None:
         self._calls.responded(call)
         code = message.get("code")
         if code is not None:
-            self.reconsider(link, code, call)
+            self._reconsider(link, code, call)
         elif call is self._leaving_for:
             self._stop_dialing()
         if code is None and call.op in RENEWALS:
@@ -250,6 +254,8 @@ class Connection:
             call.rejection = None
             self._calls.unconfirmed.pop(call, None)
             call.settle(message)
+        elif call.op == "force" and code == "outcome_unknown":
+            self.finish(call, unknown_outcome(error_of(message)))
         elif code is None or not self._retry(call, message):
             self.finish(call, message)
 
@@ -275,9 +281,9 @@ class Connection:
 
     # ---- the link
 
-    def reconsider(self, link: Link, code: str, call: Call | None = None) -> None:
+    def _reconsider(self, link: Link, code: str, call: Call) -> None:
         """Looks for another server if the error says that this one can't serve."""
-        is_cut_off = code in CUT_OFF or (code == "internal" and call is not None and call.op in RENEWALS)
+        is_cut_off = code in CUT_OFF or (code == "internal" and call.op in RENEWALS)
         earlier, last = self._left_for_rejection_at
         may_leave = self._dialing is None and now() - earlier > limits.AVOID_INTERVAL
         if code == "overloaded":
@@ -300,7 +306,7 @@ class Connection:
         if self._dialing is None and (delayed := self._delays.reason_to_leave(calls, moment)):
             self._leave(link, delayed, "a response is overdue")
 
-    def _leave(self, link: Link, call: Call | None, why: str) -> None:
+    def _leave(self, link: Link, call: Call, why: str) -> None:
         if link is self._link and self._dialing is None:
             self.runtime.log.routine(logging.WARNING, f"Trying to replace {link.url}: {why}")
             self._left_at, self._leaving_for = now(), call

@@ -16,8 +16,6 @@ from ._connection import Connection
 from ._dialer import Settings
 from ._errors import ClosedError, HoldfastError, UnavailableError, error_of, lost_error
 from ._group_acquire import GroupAcquiring
-from ._http import HttpCall
-from ._job import in_task
 from ._keeper import Keeper
 from ._loop import now
 from ._options import Adoption, Params
@@ -32,7 +30,6 @@ class Core:
     def __init__(self, runtime: Runtime, settings: Settings) -> None:
         self.runtime = runtime
         self.connection = Connection(runtime, settings, self)
-        self._settings = settings
         self._tokens = Tokens()
         self._keeper: Keeper[Claim] = Keeper(self.connection)
         self._acquires = Acquires(self._keeper, self._tokens)
@@ -121,9 +118,6 @@ class Core:
         if "code" in response:
             raise error_of(response)
         return response
-
-    async def http(self, forced: str | None, query: str) -> Message:
-        return await in_task(HttpCall(self.connection, self._settings, forced, query).run)
 
     # ---- called by the connection
 

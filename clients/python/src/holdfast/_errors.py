@@ -118,6 +118,13 @@ def too_old(url: str) -> HoldfastError:
     return error
 
 
+def unknown_outcome(cause: HoldfastError) -> HoldfastError:
+    error = HoldfastError(f"The request may have taken effect: read the lock before you retry ({cause})")
+    error.code = "outcome_unknown"
+    error.request_id = cause.request_id
+    return error
+
+
 def unavailable_error(message: str, cause: BaseException | None) -> UnavailableError:
     error = UnavailableError(message)
     error.__cause__ = cause
@@ -141,6 +148,9 @@ def held_error(response: Message, name: str, has_waited: bool) -> LockHeldError:
 def error_of(response: Message) -> HoldfastError:
     """Converts a response that has a code, or a problem document, to an error."""
     code = response["code"]
+    if any(one["pointer"] == "/op" for one in response.get("errors", ())):
+        detail = "The server is too old for this call: upgrade it to the version of this client"
+        return error_of({"code": "server_too_old", "detail": detail})
     problems = "; ".join(f"{one['pointer']} {one['detail']}" for one in response.get("errors", ()))
     message = ": ".join(part for part in (code, response.get("detail"), problems) if part)
     error = BadRequestError(message) if code == "bad_request" else HoldfastError(message)

@@ -10,6 +10,8 @@ from . import _limits as limits
 from ._call import Call
 
 RENEWALS = ("renew", "session.keepalive")
+# Renewals have their own rule. A listing is slow on any server, and a forced release can't be sent again.
+_NEVER_DELAYED = (*RENEWALS, "list", "force")
 
 
 class Delays:
@@ -71,7 +73,7 @@ class Delays:
         return delayed
 
     def _is_delayed(self, call: Call, moment: float) -> bool:
-        if call.silent_for is None or call.op in RENEWALS or _must_finish_here(call, moment):
+        if call.silent_for is None or call.op in _NEVER_DELAYED or _must_finish_here(call, moment):
             return False
         is_late = call.silent_for >= self._factor * min(limits.DELAY, _overdue_after(call))
         return is_late and not self._is_expected(call, moment)

@@ -45,9 +45,8 @@ class Link:
     region: str | None
     opened_at: float
 
-    def __init__(self, runtime: Runtime, url: str, address: Address, socket: Socket) -> None:
+    def __init__(self, runtime: Runtime, url: str, socket: Socket) -> None:
         self.url = url
-        self.address = address
         self._runtime = runtime
         self._socket = socket
         self._outbox = Outbox()
@@ -66,7 +65,7 @@ class Link:
             logger=runtime.log.for_websockets,
         )
         socket = Socket(protocol, {"Authorization": f"Bearer {key}"} if key else {}, _encode(PING))
-        link = cls(runtime, url, address, socket)
+        link = cls(runtime, url, socket)
         security: dict[str, Any] = (
             {"ssl": tls or True, "server_hostname": server.host} if server.secure else {}
         )

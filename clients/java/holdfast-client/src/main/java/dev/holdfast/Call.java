@@ -100,6 +100,18 @@ final class Call {
     return isInFlight || rejection != null;
   }
 
+  /**
+   * Whether it is a forced release without a response. Another copy could evict the next holder.
+   */
+  boolean mayHaveForced() {
+    return isInFlight && op.equals("force");
+  }
+
+  /** Returns the error that the caller gets if the call ends without a response. */
+  HoldfastException failureFrom(HoldfastException cause) {
+    return mayHaveForced() ? HoldfastException.unknownOutcome(cause) : cause;
+  }
+
   boolean isRenewal() {
     return op.equals("renew") || op.equals("adopt") || op.equals("session.keepalive");
   }

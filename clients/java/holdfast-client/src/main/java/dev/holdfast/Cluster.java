@@ -25,11 +25,11 @@ import java.util.Map;
  * methods run on the event loop.
  */
 final class Cluster {
-  /** Empty while it is unknown. Any thread may read it. */
-  volatile String id;
+  /** Empty while it is unknown. */
+  String id;
 
-  /** The highest restore that an address has reported for the cluster. Any thread may read it. */
-  volatile long restore;
+  /** The highest restore that an address has reported for the cluster. */
+  private long restore;
 
   private final boolean isPinned;
   private final List<Endpoint> endpoints;

@@ -2,7 +2,6 @@ package dev.holdfast;
 
 import static dev.holdfast.internal.EventLoop.now;
 
-import dev.holdfast.internal.Endpoint;
 import dev.holdfast.internal.EventLoop;
 import dev.holdfast.internal.Json;
 import dev.holdfast.internal.Limits;
@@ -19,7 +18,8 @@ import java.util.function.Function;
 
 /**
  * The open calls of a client, and its link to a server. A new link sends all open calls again, in
- * order and with the same tokens, so nothing takes effect twice.
+ * order and with the same tokens, so nothing takes effect twice. A forced release has no token, so
+ * it fails with "outcome_unknown" instead.
  *
  * <pre>
  * idle ─► dialing ─► linked ─► dialing              the link broke
@@ -172,11 +172,6 @@ final class Connection implements Dialer.Listener {
     return link;
   }
 
-  /** Any thread may call it. */
-  Cluster cluster() {
-    return dialer.cluster;
-  }
-
   /** Runs on the caller's thread. */
   void warn(String warning) {
     loop.post(() -> Log.write(Level.WARNING, warning));
@@ -202,6 +197,10 @@ final class Connection implements Dialer.Listener {
   }
 
   private void send(Call call) {
+    if (call.mayHaveForced()) {
+      fail(call, new UnavailableException("Its connection was replaced", null));
+      return;
+    }
     register(call);
     if (link == null) {
       dialer.start();
@@ -226,7 +225,7 @@ final class Connection implements Dialer.Listener {
 
   void fail(Call call, HoldfastException error) {
     if (isOpen(call)) {
-      finish(call, NO_RESPONSE, error);
+      finish(call, NO_RESPONSE, call.failureFrom(error));
     }
   }
 
@@ -251,7 +250,7 @@ final class Connection implements Dialer.Listener {
   /** Ends a call whose task has failed halfway. Its handler may have begun to run before. */
   private void abort(Call call) {
     forget(call);
-    call.handler.done(NO_RESPONSE, UnavailableException.failedTask());
+    call.handler.done(NO_RESPONSE, call.failureFrom(UnavailableException.failedTask()));
   }
 
   /** Messages may have been lost in either direction, which a new link makes up for. */
@@ -276,7 +275,9 @@ final class Connection implements Dialer.Listener {
       if (message.number("id") == Link.UNUSED_ID) {
         link.flow.ponged(id -> Optional.ofNullable(open.get(id)).ifPresent(this::resend));
       } else if (message.string("event").equals("move") && !isClosed) {
-        dialer.move(link, message.number("below"));
+        if (open.all().stream().noneMatch(Call::mayHaveForced)) {
+          dialer.move(link, message.number("below"));
+        }
       } else if (!message.has("id")) {
         listener.event(message);
       }
@@ -295,6 +296,8 @@ final class Connection implements Dialer.Listener {
       call.rejection = null;
       open.unconfirmed.remove(call);
       call.accepted.run();
+    } else if (call.op.equals("force") && message.code().equals("outcome_unknown")) {
+      finish(call, message, HoldfastException.unknownOutcome(message.toException()));
     } else if (isSuccess || !retry(call, message)) {
       finish(call, message, isSuccess ? null : message.toException());
     }
@@ -324,13 +327,6 @@ final class Connection implements Dialer.Listener {
     return true;
   }
 
-  /** Looks for another server if the code of an HTTP response says that this one can't serve. */
-  void leaveAfter(String code) {
-    if (link != null) {
-      leaving.responded(link, null, code);
-    }
-  }
-
   @Override
   public long pauseMaxMs() {
     long longestMs = Math.max(Limits.RETRY_MIN_MS, lockMsLeft / 3);
@@ -351,12 +347,6 @@ final class Connection implements Dialer.Listener {
     found.start(messages -> received(found, messages), error -> disconnected(found, error));
     open.all().forEach(this::resend);
     listener.linked();
-  }
-
-  /** Takes the report in an HTTP response. */
-  void reported(Endpoint endpoint, ClusterReport report) {
-    var _ = dialer.cluster.check(endpoint, report);
-    checkCluster();
   }
 
   @Override

@@ -27,7 +27,7 @@ final class Credentials {
   }
 
   /** Runs the application's code, so the event loop must not call it. */
-  String key() throws InterruptedException {
+  private String key() throws InterruptedException {
     String key;
     calls.acquire();
     try {

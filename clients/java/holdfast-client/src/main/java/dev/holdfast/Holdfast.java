@@ -7,12 +7,12 @@ import dev.holdfast.internal.Json;
 import dev.holdfast.internal.Limits;
 import java.time.Duration;
 import java.util.Collection;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.concurrent.Callable;
-import java.util.function.Function;
 import java.util.stream.Stream;
 import javax.net.ssl.SSLContext;
 
@@ -143,29 +143,27 @@ public final class Holdfast implements AutoCloseable {
     Checks.string("prefix", prefix, Limits.NAME_BYTES_MAX);
     Checks.owner(owner);
     Checks.range("pageSize", pageSize, 1, Limits.PAGE_LOCKS_MAX);
-    Function<String, Message> pageAt =
-        cursor -> {
-          Map<String, Object> query =
-              Map.of("prefix", prefix, "owner", owner, "limit", pageSize, "cursor", cursor);
-          return new HttpCall(connection, "", query).await();
-        };
+    Map<String, Object> filter = Map.of("prefix", prefix, "owner", owner, "limit", pageSize);
     return Stream.iterate(
-            pageAt.apply(""),
+            page(filter, ""),
             Objects::nonNull,
-            page -> page.has("nextCursor") ? pageAt.apply(page.string("nextCursor")) : null)
+            page -> page.has("nextCursor") ? page(filter, page.string("nextCursor")) : null)
         .flatMap(page -> page.list("locks").stream())
         .map(LockState::of);
   }
 
-  /** Ends all claims on a lock, and returns their number. It needs the right "admin". */
+  /**
+   * Ends all claims on a lock, and returns their number. It needs the right "admin". If the
+   * response is lost, it throws "outcome_unknown", because a retry could evict the next holder.
+   */
   public int forceRelease(String name, String reason) {
-    return force(name, reason, "");
+    return force(name, Map.of("reason", reasonOf(reason)));
   }
 
   /** Ends only the claim with this fencing token, or throws "not_held". */
   public int forceRelease(String name, String reason, long fencingToken) {
-    return force(
-        name, reason, Long.toString(Checks.range("fencingToken", fencingToken, 1, Long.MAX_VALUE)));
+    Checks.range("fencingToken", fencingToken, 1, Long.MAX_VALUE);
+    return force(name, Map.of("reason", reasonOf(reason), "fencingToken", fencingToken));
   }
 
   /**
@@ -219,12 +217,21 @@ public final class Holdfast implements AutoCloseable {
     return connection.query(call, response -> response);
   }
 
-  private int force(String name, String reason, String fencingToken) {
-    Checks.name(name);
-    Checks.string("reason", reason, Limits.LABEL_BYTES_MAX);
-    Map<String, Object> query =
-        Map.of("force", true, "reason", reason, "fencingToken", fencingToken);
-    return (int) new HttpCall(connection, name, query).await().number("released");
+  private Message page(Map<String, Object> filter, String cursor) {
+    var call = new Call("list", "", "", settings.timeoutMs());
+    call.fields = new HashMap<>(filter);
+    if (!cursor.isEmpty()) {
+      call.fields.put("cursor", cursor);
+    }
+    return connection.query(call, response -> response);
+  }
+
+  private int force(String name, Map<String, Object> fields) {
+    return (int) query("force", name, fields).number("released");
+  }
+
+  private static String reasonOf(String reason) {
+    return Checks.string("reason", reason, Limits.LABEL_BYTES_MAX);
   }
 
   /** The options of a client. */

@@ -3,6 +3,7 @@ package dev.holdfast;
 import dev.holdfast.internal.Endpoint;
 import dev.holdfast.internal.Json;
 import java.time.Duration;
+import java.util.Map;
 import java.util.function.Supplier;
 
 /** The base of all exceptions of the client. Match on {@link #code}, never on the message. */
@@ -94,6 +95,12 @@ public class HoldfastException extends RuntimeException implements Cloneable {
     String message =
         "The server is too old for this client: upgrade " + endpoint + " to 0.13.0 or later";
     return new HoldfastException("server_too_old", message, false, null);
+  }
+
+  static HoldfastException unknownOutcome(HoldfastException cause) {
+    String message = "The request may have taken effect: read the lock before you retry (%s)";
+    var ids = new Message(Map.of("requestId", cause.requestId()));
+    return new HoldfastException("outcome_unknown", message.formatted(cause.getMessage()), ids);
   }
 
   static HoldfastException notRecorded(String name, HoldfastException cause) {

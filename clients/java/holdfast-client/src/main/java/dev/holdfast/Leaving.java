@@ -12,6 +12,9 @@ final class Leaving {
   /** The server can't reach the lock, which another server might. */
   static final Set<String> CUT_OFF = Set.of("shard_unavailable", "outcome_unknown", "moving");
 
+  /** A listing is slow on any server, and a forced release can't be sent again. */
+  private static final Set<String> NEVER_DELAYED = Set.of("list", "force");
+
   private final Dialer dialer;
   private final boolean hasOthers;
   private long lastLeftAt = -Limits.FOREVER_MS;
@@ -71,7 +74,7 @@ final class Leaving {
     if (call.isRenewal()) {
       renewals.put(call, call.firstSentAt + overdueMs(call));
       halfways.put(call, (call.firstSentAt + call.giveUpAt) / 2);
-    } else {
+    } else if (!NEVER_DELAYED.contains(call.op)) {
       others.put(call, tickMs + patienceMs(call));
     }
   }
@@ -83,18 +86,15 @@ final class Leaving {
     others.remove(call);
   }
 
-  /** Takes the code of a response, which is empty after a success. {@code call} may be null. */
+  /** Takes the code of a response, which is empty after a success. */
   void responded(Link link, Call call, String code) {
-    if (call != null) {
-      forget(call);
-      if (call.isRenewal() && code.isEmpty()) {
-        renewed(call, now());
-      } else if (call.isRenewal()) {
-        renewals.put(call, now());
-      }
+    forget(call);
+    if (call.isRenewal() && code.isEmpty()) {
+      renewed(call, now());
+    } else if (call.isRenewal()) {
+      renewals.put(call, now());
     }
-    boolean isCutOff =
-        CUT_OFF.contains(code) || (code.equals("internal") && call != null && call.isRenewal());
+    boolean isCutOff = CUT_OFF.contains(code) || (code.equals("internal") && call.isRenewal());
     if (code.isEmpty() && call == cause) {
       stop();
     } else if (code.equals("overloaded")) {

@@ -33,7 +33,7 @@ final class Link {
   private static final String OFFERED = PROTOCOL + ", holdfast.v1.json";
 
   final Endpoint endpoint;
-  final InetAddress address;
+  private final InetAddress address;
   final FlowControl flow = new FlowControl(() -> send(PING));
   private final EventLoop loop;
   private final Socket tcp = new Socket(Proxy.NO_PROXY);

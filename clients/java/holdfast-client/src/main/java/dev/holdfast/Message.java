@@ -83,6 +83,11 @@ record Message(Map<String, Object> fields) {
   }
 
   HoldfastException toException() {
+    if (list("errors").stream().anyMatch(error -> error.string("pointer").equals("/op"))) {
+      String tooOld =
+          "The server is too old for this call: upgrade it to the version of this client";
+      return new HoldfastException("server_too_old", tooOld, false, null);
+    }
     var message = new StringBuilder(code());
     if (has("detail")) {
       message.append(": ").append(string("detail"));

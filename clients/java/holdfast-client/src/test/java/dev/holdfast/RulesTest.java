@@ -190,13 +190,6 @@ class RulesTest extends Scripted {
   }
 
   @Test
-  void aProxyWithoutARouteIsNotBlamedForChangingThePath() {
-    client = Holdfast.builder(server.url()).timeout(Duration.ofSeconds(2)).connect();
-    // The scripted server responds to HTTP as a proxy without a route would.
-    assertEquals("unavailable", call(() -> client.forceRelease("a", "stuck")).error().code());
-  }
-
-  @Test
   void watchesOfOneNameShareTheSubscription() throws Exception {
     var first = client.watch("a");
     server.next("watch");
