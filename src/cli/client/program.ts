@@ -36,6 +36,7 @@ export function addClientCommands(program: Command): void {
   addBlocked(program);
   addForceRelease(program);
   addJobs(program);
+  addStatus(program);
   addShards(program);
   addWait(program);
   addCompletion(program);
@@ -338,6 +339,15 @@ function rate(command: Command): Command {
 
 function withFile(command: Command): Command {
   return rate(command).option('--shards <file>', 'the shards file (HOLDFAST_SHARDS; default: shards.yaml)');
+}
+
+function addStatus(program: Command): void {
+  clientCommand(
+    program,
+    'status',
+    'show the processes and shards; exit with 1 if a process is lost, a shard is down or a slot has no owner',
+    'holdfast status\nholdfast status --json | jq .problems',
+  ).action((flags: ServiceFlags) => respond(flags, async () => (await import('./status.ts')).status(flags)));
 }
 
 function addWait(program: Command): void {
