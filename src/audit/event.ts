@@ -76,14 +76,14 @@ const schema = z
       .string()
       .optional()
       .describe('IP address of the client; absent if unknown or if no request caused the event'),
-    by: z.string().optional().describe('forced, firing: the admin who caused it'),
+    by: z.string().optional().describe('forced, withdrawn, firing: the admin who caused it'),
     firing: z.string().optional().describe('firing: its key'),
     attempts: count.optional().describe('firing: how often it has started'),
     why: z
       .string()
       .optional()
       .describe(
-        'forced: the reason that was given. For other events a word, see docs/reference/audit-events.md',
+        'forced, or withdrawn by an admin: the reason that was given. Otherwise a word, see docs/reference/audit-events.md',
       ),
     heldMs: z
       .int()

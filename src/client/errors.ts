@@ -10,7 +10,7 @@ const CODES = (
   ' bad_request unauthenticated forbidden not_found method_not_allowed lock_held wait_timeout mode_conflict ' +
   'session_bound cancelled not_held session_ended too_large unsupported_media_type idempotency_mismatch ' +
   'rate_limited quota_exceeded queue_full internal shard_unavailable overloaded moving draining outcome_unknown ' +
-  'not_owner shards_refused shards_changed mixed_versions wrong_cluster  already_succeeded'
+  'not_owner shards_refused shards_changed mixed_versions wrong_cluster  already_succeeded cancelled_by_admin'
 ).split(' ');
 
 /**

@@ -57,6 +57,29 @@ export function Confirm({ title, action, onConfirm, onClose, children }: Confirm
   );
 }
 
+interface ReasonFieldProps {
+  readonly value: string;
+  readonly onInput: (value: string) => void;
+}
+
+export function ReasonField({ value, onInput }: ReasonFieldProps) {
+  return (
+    <>
+      <label for="reason">Reason (shown in the history, if the service keeps an audit log)</label>
+      <input
+        id="reason"
+        required
+        pattern=".*\S.*"
+        title="Spaces alone are no reason."
+        autofocus
+        autocomplete="off"
+        value={value}
+        onInput={(event) => onInput(event.currentTarget.value)}
+      />
+    </>
+  );
+}
+
 /** Takes the focus when it gets a message, because the button that opened the dialog may be gone. */
 export function Result({ children }: { readonly children: ComponentChildren }) {
   const box = useRef<HTMLDivElement>(null);

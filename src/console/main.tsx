@@ -134,7 +134,7 @@ function Page({ route, caller }: PageProps) {
     case '':
       return <OverviewPage query={route.query} />;
     case 'locks':
-      return <LocksPage query={route.query} />;
+      return <LocksPage query={route.query} isAdmin={isAdmin} />;
     case 'lock':
       return <LockPage name={route.name} mayForce={isAdmin} />;
     case 'jobs':

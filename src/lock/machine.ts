@@ -25,6 +25,7 @@ import { acquire } from './acquire.ts';
 import { EFFECT_BYTES_MAX, type EffectWriter } from './journal/effects.ts';
 import { endExpired } from './end-expired.ts';
 import { closeWithClaims, endOneClaim } from './endings.ts';
+import { cancelWait } from './cancel-wait.ts';
 import { adopt, cancel, downgrade, force, get, heldFor, release, renew, verify } from './claim-ops.ts';
 import { resetFiring, skipFiring } from './job-ops.ts';
 import { Outcome } from './outcome.ts';
@@ -90,6 +91,9 @@ export function apply(
       break;
     case Kind.force:
       force(decision, row, op, out);
+      break;
+    case Kind.cancelWait:
+      cancelWait(decision, row, op, out);
       break;
     case Kind.jobReset:
       resetFiring(decision, row, op, out);

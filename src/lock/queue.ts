@@ -243,11 +243,18 @@ export function expireWaiter(decision: Decision, row: number): void {
   else leaveQueue(decision, row, WithdrawReason.lost, 'wait_timeout');
 }
 
-export function leaveQueue(decision: Decision, row: number, reason: WithdrawReason, code: ErrorCode): void {
+/** @param adminOp has the principal and the reason for the audit trail */
+export function leaveQueue(
+  decision: Decision,
+  row: number,
+  reason: WithdrawReason,
+  code: ErrorCode,
+  adminOp?: Op,
+): void {
   const { slot, effects, observer, now } = decision;
   const waiter = slot.extras.attached.get(row);
   decision.nextNumber();
-  effects.withdrawn(slot, row, reason);
+  effects.withdrawn(slot, row, reason, true, adminOp);
   decision.notifyWatchers(row);
   if (waiter !== undefined) observer.rejected(slot, waiter, code, row);
   withdraw(slot, row, reason === WithdrawReason.released, now);

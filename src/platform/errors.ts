@@ -23,6 +23,7 @@ export const CODES = {
   mode_conflict: { wire: 8, status: 409, retryable: false, title: 'The lock is held in another mode' },
   session_bound: { wire: 9, status: 409, retryable: false, title: 'The claim is bound to a session' },
   cancelled: { wire: 10, status: 409, retryable: false, title: 'The wait was cancelled' },
+  cancelled_by_admin: { wire: 32, status: 409, retryable: false, title: 'An admin has cancelled the wait' },
   already_succeeded: { wire: 31, status: 409, retryable: false, title: 'The firing has succeeded' },
   not_held: { wire: 11, status: 410, retryable: false, title: 'This token does not hold the lock' },
   session_ended: { wire: 12, status: 410, retryable: false, title: 'The session has ended' },

@@ -50,12 +50,15 @@ export const Kind = {
   jobGet: 22,
   jobReset: 23,
   jobSkip: 24,
+
+  /** An admin ends the wait with this `waiterNumber` and `owner`. `metadata` is the reason. Only over HTTP. */
+  cancelWait: 25,
 } as const;
 export type Kind = (typeof Kind)[keyof typeof Kind];
 
 /** The gap in `Kind` between `list` and `cancel`. The front handles pings, so no op has this kind. */
 export const PING = 7;
-export const KIND_MAX = Kind.jobSkip;
+export const KIND_MAX = Kind.cancelWait;
 
 function setOf(...kinds: Kind[]): number {
   return kinds.reduce<number>((bits, kind) => bits | (1 << kind), 0);
@@ -115,6 +118,7 @@ export const KIND_NAMES = [
   'job.get',
   'job.reset',
   'job.skip',
+  'wait.cancel',
 ] as const;
 
 export const Mode = { exclusive: 0, shared: 1, semaphore: 2 } as const;
@@ -305,6 +309,16 @@ export class Op {
   }
   set wantedFencingToken(value: number) {
     this.requireKind(VERIFY_OR_FORCE);
+    this.argument = value;
+  }
+
+  /** The number of the effect that queued the waiter. */
+  get waiterNumber(): number {
+    this.requireKind(1 << Kind.cancelWait);
+    return this.argument;
+  }
+  set waiterNumber(value: number) {
+    this.requireKind(1 << Kind.cancelWait);
     this.argument = value;
   }
 

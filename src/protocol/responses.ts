@@ -19,6 +19,7 @@ export type BusyLock = Top['locks'][number];
 export type TopHistory = Body<typeof schemas.topHistory>;
 export type Waits = Body<typeof waits.waits>;
 export type WaitedLock = Waits['locks'][number];
+export type Cancelled = Body<typeof waits.cancelled>;
 export type Cycle = Body<typeof waits.cycle>;
 
 export type JobFirings = Body<typeof jobs.job>;

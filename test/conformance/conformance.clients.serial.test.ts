@@ -18,6 +18,7 @@ await import('./scenarios/closing.ts');
 await import('./scenarios/once.ts');
 await import('./scenarios/sessions.ts');
 await import('./scenarios/calls.ts');
+await import('./scenarios/cancelled-waits.ts');
 await import('./scenarios/owners.ts');
 await import('./scenarios/together.ts');
 // These send thousands of requests, so they run one file at a time, after the scenarios with short TTLs.

@@ -28,6 +28,7 @@ const keys = new Map(Object.keys(CALLERS).map((caller) => [caller, makeKey()]));
 let folder: Awaited<ReturnType<typeof temporaryFolder>>;
 let server: HoldfastServer;
 let ordersGetsStock: Promise<HttpResponse>;
+let stockGetsOrder: Promise<HttpResponse>;
 
 const as = (caller: Caller): HttpClient => new HttpClient(server.url, keys.get(caller)!.key);
 const report = async (caller: Caller, query = '') =>
@@ -65,7 +66,7 @@ beforeAll(async () => {
   await writeFile(path, JSON.stringify({ keys: entries }));
   server = await startHoldfast({
     folder: folder.path,
-    args: ['--keys', path],
+    args: ['--keys', path, '--audit', 'audit'],
     apiKey: keys.get('oncall')!.key,
   });
 
@@ -83,7 +84,7 @@ beforeAll(async () => {
   await as('lägerhaus').acquire('stock/7', { sessionId });
   ordersGetsStock = (await enqueue('orders', 'stock/7', { ...LONG, owner: ORDERS })).response;
   await until(async () => (await report('reader')).locks[0].waiters[0].waitedMs! > 100);
-  await enqueue('lägerhaus', 'order/42', { sessionId });
+  stockGetsOrder = (await enqueue('lägerhaus', 'order/42', { sessionId })).response;
   await until(async () => (await report('reader')).cycles.length > 0, { timeout: 30_000 });
 });
 
@@ -130,7 +131,7 @@ test('callers see only their own locks and cycles, and only admins see principal
   }
 });
 
-test('the gauge and the commands lead to the claim, whose release ends the deadlock', async () => {
+test('the gauge and the commands lead to the wait, whose cancellation ends the deadlock', async () => {
   await until(async () => (await oldestWaitSeconds()) >= 5);
   const rowsOf = (text: string): string[][] => text.split('\n').map((row) => row.split('\t'));
   const time = expect.stringMatching(/^[\dms]+$/);
@@ -145,10 +146,23 @@ test('the gauge and the commands lead to the claim, whose release ends the deadl
   expect(holder).toEqual(['stock/7', 'exclusive', STOCK, expect.any(String), time, '1', time, 'lägerhaus']);
   expect(waiter).toEqual(['stock/7', 'waiting', ORDERS, '', '', '1', time, 'orders']);
 
+  const cancelling = ['cancel-wait', 'order/42', '--owner', STOCK, '--reason', 'deadlock with orders'];
+  await expect(holdfast('orders', ...cancelling)).rejects.toMatchObject({ code: 77 });
+  expect(JSON.parse(await holdfast('tenant', ...cancelling, '--json'))).toEqual({ cancelled: 0 });
+  await holdfast('oncall', ...cancelling);
+  expect((await stockGetsOrder).body).toMatchObject({ code: 'cancelled_by_admin', retryable: false });
+  expect(await report('reader')).toMatchObject({
+    locks: [{ name: 'stock/7', holders: [{ owner: STOCK }] }],
+    cycles: [],
+  });
+  await until(async () => {
+    const [newest] = (await as('oncall').call('GET', `${lockPath('order/42')}/history`)).body.events;
+    const admin = { by: 'oncall', why: 'deadlock with orders', address: '127.0.0.1' };
+    expect(newest).toMatchObject({ event: 'withdrawn', principal: 'lägerhaus', ...admin });
+  });
+
   await holdfast('oncall', 'force-release', 'stock/7', '--fencing-token', holder[3], '--reason', 'deadlock');
   expect((await ordersGetsStock).status).toBe(201);
-  expect(await report('reader')).toMatchObject({ locks: [{ name: 'order/42' }], cycles: [] });
-  await holdfast('oncall', 'force-release', 'order/42', '--reason', 'done');
   await until(async () => (await oldestWaitSeconds()) === 0);
   expect(await namesIn('reader', '?standbys=true')).toHaveLength(2);
 });

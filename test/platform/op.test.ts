@@ -18,6 +18,7 @@ test("another kind's flag throws, although it has the same bit", () => {
 });
 
 test.each([
+  ['waiterNumber', [Kind.cancelWait]],
   ['wantedFencingToken', [Kind.verify, Kind.force]],
   ['joinedSlot', [Kind.sessionJoin, Kind.sessionActivate]],
   ['claimCount', [Kind.confirm]],

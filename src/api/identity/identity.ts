@@ -31,6 +31,7 @@ const ABILITY_OF_KIND = new Map<number, Ability>([
   [Kind.verify, 'read'],
   [Kind.watch, 'read'],
   [Kind.force, 'force'],
+  [Kind.cancelWait, 'force'],
   [Kind.jobGet, 'read'],
   [Kind.jobReset, 'force'],
   [Kind.jobSkip, 'force'],

@@ -1,6 +1,9 @@
 /** The HTTP reads of one command. They fail over between its addresses, but only within one cluster. */
 import { Cluster } from '../../client/transport/dialing/cluster.ts';
+import { callHttp } from '../../client/transport/http.ts';
 import { readJson } from '../../client/transport/reading.ts';
+import { rejectionOf } from '../../client/transport/socket.ts';
+import { withinRateLimit } from './retries.ts';
 import { serversOf, type Service, type ServiceFlags } from './service.ts';
 
 export const TIMEOUT_MS = 10_000;
@@ -31,4 +34,19 @@ export class ClusterReader {
       throw this.cluster.doubt ?? error;
     });
   };
+
+  /** Sends a change once, to the server that has responded last. Returns the body of a response with `expected`. */
+  post(path: string, body: object, expected: number): Promise<string> {
+    const { server } = this;
+    return withinRateLimit(async () => {
+      const { status, text } = await callHttp(server, path, {
+        method: 'POST',
+        headers: { 'content-type': 'application/json' },
+        body: JSON.stringify(body),
+        signal: AbortSignal.timeout(this.timeoutMs),
+      });
+      if (status !== expected) throw rejectionOf(server.url, status, text);
+      return text;
+    });
+  }
 }

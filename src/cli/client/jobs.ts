@@ -1,12 +1,10 @@
 /** `holdfast jobs ls`, `show`, `reset` and `skip`. The client library has no calls for these routes. */
 import { badRequest, HoldfastError } from '../../client/errors.ts';
-import { callHttp } from '../../client/transport/http.ts';
 import { changedPathMessage, wellFormed } from '../../client/transport/lock-path.ts';
 import { queryOf } from '../../client/transport/reading.ts';
-import { rejectionOf } from '../../client/transport/socket.ts';
 import type { Firing, JobFirings, JobList } from '../../protocol/responses.ts';
 import { CommandError, Exit } from '../exit.ts';
-import { ClusterReader, TIMEOUT_MS } from './cluster-reader.ts';
+import { ClusterReader } from './cluster-reader.ts';
 import type { Layout } from './fitting.ts';
 import { isTerminal, printHint, type Row, writeJson, writeTable } from './output.ts';
 import { withinRateLimit } from './retries.ts';
@@ -106,16 +104,7 @@ class JobRoutes {
   async change(name: string, action: 'reset' | 'skip', body: object): Promise<void> {
     const path = pathOf(name);
     this.firingsIn(await this.read(`${path}?limit=1`), name);
-    const { server } = this.reader;
-    await withinRateLimit(async () => {
-      const { status, text } = await callHttp(server, `${path}/${action}`, {
-        method: 'POST',
-        headers: { 'content-type': 'application/json' },
-        body: JSON.stringify(body),
-        signal: AbortSignal.timeout(TIMEOUT_MS),
-      });
-      if (status !== 204) throw rejectionOf(server.url, status, text);
-    });
+    await this.reader.post(`${path}/${action}`, body, 204);
   }
 
   private read<T>(path: string): Promise<T> {

@@ -6,6 +6,7 @@ import { type Command, InvalidArgumentError, Option } from 'commander';
 import { CommandError, Exit } from '../exit.ts';
 import { choice, integer } from '../flag-values.ts';
 import type { BlockedFlags } from './blocked.ts';
+import type { CancelWaitFlags } from './cancel-wait.ts';
 import type { AcquireFlags, RenewFlags } from './claims.ts';
 import type { SkipFlags } from './jobs.ts';
 import type { RunFlags } from './run/run.ts';
@@ -34,6 +35,7 @@ export function addClientCommands(program: Command): void {
   addWatchAndVerify(program);
   addTop(program);
   addBlocked(program);
+  addCancelWait(program);
   addForceRelease(program);
   addJobs(program);
   addStatus(program);
@@ -227,6 +229,23 @@ holdfast blocked --json | jq .cycles`,
     .option('--standbys', 'also show the followers of elections and the standbys of jobs')
     .action((prefix: string | undefined, flags: BlockedFlags) =>
       respond(flags, async () => (await import('./blocked.ts')).blocked(prefix, flags)),
+    );
+}
+
+function addCancelWait(program: Command): void {
+  clientCommand(
+    program,
+    'cancel-wait <lock>',
+    "make an owner's waits for a lock fail, as to end a deadlock (admin only). No holder loses a lock",
+    'holdfast cancel-wait order/42 --owner stock@web-5:902 --reason "deadlock with orders"',
+  )
+    .requiredOption(
+      '--owner <label>',
+      'the waiter, as holdfast blocked shows it; "" for those without an owner',
+    )
+    .requiredOption('--reason <text>', 'reason to record in the history')
+    .action((name: string, flags: CancelWaitFlags) =>
+      respond(flags, async () => (await import('./cancel-wait.ts')).cancelWait(name, flags)),
     );
 }
 

@@ -124,6 +124,7 @@ const EXITS: Readonly<Record<string, number>> = {
   idempotency_mismatch: Exit.usage,
   lock_held: Exit.notAcquired,
   wait_timeout: Exit.notAcquired,
+  cancelled_by_admin: Exit.notAcquired,
   mode_conflict: Exit.notAcquired,
   queue_full: Exit.notAcquired,
   quota_exceeded: Exit.notAcquired,

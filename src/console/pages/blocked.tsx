@@ -1,28 +1,35 @@
 /** Who waits for whom, and possible deadlocks. */
-import { Fragment } from 'preact';
+import { type ComponentChildren, Fragment } from 'preact';
 import { useState } from 'preact/hooks';
 import type { Cycle, WaitedLock, Waits } from '../../protocol/responses.ts';
+import { Result } from '../confirm.tsx';
 import { counted, lasted, waited } from '../format.ts';
 import { Empty, Incomplete, Loaded, LockLink, Name, Owner, Principal, Table } from '../parts.tsx';
 import { useLive } from '../state/live.ts';
 import { requestShared } from '../state/service.ts';
+import { CancelWaitCell, CancelWaitDialog, type Wait } from './cancel-wait.tsx';
 
 const EVERY_MS = 3_000;
 const ROWS_MAX = 10;
 
-export function Blocked() {
+export function Blocked({ mayCancel }: { readonly mayCancel: boolean }) {
+  const [cancelled, setCancelled] = useState<Wait>();
+  const [report, setReport] = useState<ComponentChildren>();
   const [withStandbys, setWithStandbys] = useState(false);
   const path = `waits?limit=${ROWS_MAX}&standbys=${withStandbys}`;
   const live = useLive(path, (age) => requestShared<Waits>(path, age), EVERY_MS);
   return (
     <section aria-label="Who blocks whom">
+      <Result>{report}</Result>
       <Loaded live={live} what="the waits">
         {(waits) => (
           <>
             {waits.cycles.map((cycle) => (
               <Deadlock key={JSON.stringify(cycle)} cycle={cycle} />
             ))}
-            {waits.locks.length > 0 && <WaitTable waits={waits} />}
+            {waits.locks.length > 0 && (
+              <WaitTable waits={waits} onCancel={mayCancel ? setCancelled : undefined} />
+            )}
             {waits.locks.length + waits.missing.length === 0 && <Empty>Nobody is blocked.</Empty>}
             <Incomplete missing={waits.missing} what="The list of waits" />
           </>
@@ -36,6 +43,15 @@ export function Blocked() {
         />{' '}
         Show the standbys of elections and jobs
       </label>
+      {cancelled && (
+        <CancelWaitDialog
+          {...cancelled}
+          onEnd={(result) => {
+            setCancelled(undefined);
+            setReport(result);
+          }}
+        />
+      )}
     </section>
   );
 }
@@ -56,12 +72,20 @@ function Deadlock({ cycle: { owners, locks } }: { readonly cycle: Cycle }) {
   );
 }
 
-function WaitTable({ waits }: { readonly waits: Waits }) {
+interface RowsProps {
+  /** undefined if the caller may not cancel waits. */
+  readonly onCancel: ((wait: Wait) => void) | undefined;
+}
+
+function WaitTable({ waits, onCancel }: RowsProps & { readonly waits: Waits }) {
   return (
     <>
-      <Table caption="Longest waits" columns={['Waiter', '#Waits', 'For', 'Held by', '#Since']}>
+      <Table
+        caption="Longest waits"
+        columns={['Waiter', '#Waits', 'For', 'Held by', '#Since', ...(onCancel ? ['Cancel'] : [])]}
+      >
         {waits.locks.map((lock) => (
-          <WaitRow key={lock.name} lock={lock} />
+          <WaitRow key={lock.name} lock={lock} onCancel={onCancel} />
         ))}
       </Table>
       {waits.truncated && <p class="quiet">More locks have waiters. Choose “With waiters” to list them.</p>}
@@ -70,7 +94,7 @@ function WaitTable({ waits }: { readonly waits: Waits }) {
 }
 
 /** One row for each lock, so that a long queue doesn't hide the other locks. */
-function WaitRow({ lock }: { readonly lock: WaitedLock }) {
+function WaitRow({ lock, onCancel }: RowsProps & { readonly lock: WaitedLock }) {
   const [first] = lock.waiters;
   const holder = lock.holders.at(0);
   const unnamed = lock.holderCount > 0 ? 'changing hands' : 'nobody';
@@ -93,6 +117,7 @@ function WaitRow({ lock }: { readonly lock: WaitedLock }) {
         {lock.delayEndsInMs !== undefined && <span class="quiet"> (lock delay)</span>}
       </td>
       <td class="number">{holder && lasted(holder.heldMs, holder.heldAtLeast)}</td>
+      {onCancel && <CancelWaitCell name={lock.name} waiter={first} onCancel={onCancel} />}
     </tr>
   );
 }

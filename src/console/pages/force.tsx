@@ -4,7 +4,7 @@
  */
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
-import { Confirm } from '../confirm.tsx';
+import { Confirm, ReasonField } from '../confirm.tsx';
 import { count, counted } from '../format.ts';
 import { Name, Owner, Principal } from '../parts.tsx';
 import type { LockHolder } from '../../protocol/responses.ts';
@@ -52,17 +52,7 @@ export function ForceDialog({ name, holders, queueLength, onEnd }: ForceDialogPr
         {queueLength > 0 &&
           `${counted(queueLength, 'client')} waiting: the next one gets the lock at once, unless another claim or a lock delay blocks it.`}
       </p>
-      <label for="reason">Reason (shown in the history, if the service keeps an audit log)</label>
-      <input
-        id="reason"
-        required
-        pattern=".*\S.*"
-        title="Spaces alone are no reason."
-        autofocus
-        autocomplete="off"
-        value={reason}
-        onInput={(event) => setReason(event.currentTarget.value)}
-      />
+      <ReasonField value={reason} onInput={setReason} />
     </Confirm>
   );
 }

@@ -3,6 +3,7 @@ import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import { Result } from '../confirm.tsx';
 import type { LockHolder, LockState } from '../../protocol/responses.ts';
+import { CancelWaitCell, CancelWaitDialog, type Wait } from './cancel-wait.tsx';
 import { ForceDialog } from './force.tsx';
 import { History } from './history.tsx';
 import { elapsedMs, useLive, useNow } from '../state/live.ts';
@@ -19,13 +20,20 @@ interface LockPageProps {
 
 export function LockPage({ name, mayForce }: LockPageProps) {
   const path = lockPath(name);
-  // A forced release drops the state from before it.
-  const [forces, setForces] = useState(0);
+  // An admin's change drops the state from before it.
+  const [changes, setChanges] = useState(0);
   const read = (): Promise<LockState> => readNamed(`${path}?waiters=true`, name);
-  const state = useLive(`${path} ${forces}`, read, STATE_EVERY_MS);
+  const state = useLive(`${path} ${changes}`, read, STATE_EVERY_MS);
   const age = elapsedMs(state, useNow());
   const [forced, setForced] = useState<readonly LockHolder[]>();
   const [report, setReport] = useState<ComponentChildren>();
+  const [cancelled, setCancelled] = useState<Wait>();
+  const dialogEnded = (result: ComponentChildren): void => {
+    setForced(undefined);
+    setCancelled(undefined);
+    setReport(result);
+    if (result) setChanges(changes + 1);
+  };
   const lock = state.value;
   const holders = lock?.holders ?? [];
   return (
@@ -41,7 +49,7 @@ export function LockPage({ name, mayForce }: LockPageProps) {
             {value.held && (
               <HolderTable holders={holders} ageMs={age} onForce={mayForce ? setForced : undefined} />
             )}
-            {value.queueLength > 0 && <Queue lock={value} />}
+            {value.queueLength > 0 && <Queue lock={value} onCancel={mayForce ? setCancelled : undefined} />}
           </>
         )}
       </Loaded>
@@ -50,17 +58,9 @@ export function LockPage({ name, mayForce }: LockPageProps) {
         version={`${lock?.queueLength} ${holders.map(({ fencingToken, mode }) => `${fencingToken} ${mode}`).join()}`}
       />
       {forced && (
-        <ForceDialog
-          name={name}
-          holders={forced}
-          queueLength={lock?.queueLength ?? 0}
-          onEnd={(result) => {
-            setForced(undefined);
-            setReport(result);
-            if (result) setForces(forces + 1);
-          }}
-        />
+        <ForceDialog name={name} holders={forced} queueLength={lock?.queueLength ?? 0} onEnd={dialogEnded} />
       )}
+      {cancelled && <CancelWaitDialog {...cancelled} onEnd={dialogEnded} />}
     </>
   );
 }
@@ -169,7 +169,13 @@ function HolderTable({ holders, ageMs, onForce }: HolderTableProps) {
   );
 }
 
-function Queue({ lock }: { readonly lock: LockState }) {
+interface QueueProps {
+  readonly lock: LockState;
+  /** undefined if the caller may not cancel waits. */
+  readonly onCancel: ((wait: Wait) => void) | undefined;
+}
+
+function Queue({ lock, onCancel }: QueueProps) {
   const { waiters = [], queueLength } = lock;
   const more = queueLength - waiters.length;
   const hasPrincipals = waiters.some(({ principal }) => principal !== undefined);
@@ -177,7 +183,14 @@ function Queue({ lock }: { readonly lock: LockState }) {
     <>
       <Table
         caption="Queue, next waiter first"
-        columns={['#Position', 'Owner', ...(hasPrincipals ? ['Principal'] : []), 'Mode', '#Waiting for']}
+        columns={[
+          '#Position',
+          'Owner',
+          ...(hasPrincipals ? ['Principal'] : []),
+          'Mode',
+          '#Waiting for',
+          ...(onCancel ? ['Cancel'] : []),
+        ]}
       >
         {waiters.map((waiter, i) => (
           // Rows are keyed by position, and waiters move up through them.
@@ -193,6 +206,7 @@ function Queue({ lock }: { readonly lock: LockState }) {
               <Permits permits={waiter.permits} />
             </td>
             <td class="number">{waited(waiter)}</td>
+            {onCancel && <CancelWaitCell name={lock.name} waiter={waiter} onCancel={onCancel} />}
           </tr>
         ))}
       </Table>

@@ -19,14 +19,20 @@ const RANKINGS = {
 } as const;
 const RANKED_MAX = 10;
 
-export function LocksPage({ query }: { readonly query: URLSearchParams }) {
+export function LocksPage({
+  query,
+  isAdmin,
+}: {
+  readonly query: URLSearchParams;
+  readonly isAdmin: boolean;
+}) {
   const view = readView(query);
   const [searches, setSearches] = useState(0);
   return (
     <>
       <h1>Locks</h1>
       <Search view={view} takesFocus={query.has('search')} onAgain={() => setSearches(searches + 1)} />
-      {!isFiltered(view) && <Blocked />}
+      {!isFiltered(view) && <Blocked mayCancel={isAdmin} />}
       <Fragment key={searches}>
         {!isFiltered(view) && (
           <div class="pair">

@@ -292,8 +292,8 @@ export class EffectWriter extends ByteWriter {
   }
 
   /** `hasEvent` is as in `queued`. */
-  withdrawn(slot: Slot, row: number, reason: WithdrawReason, hasEvent = true): void {
-    if (hasEvent) this.trail?.withdrawn(slot, row, reason);
+  withdrawn(slot: Slot, row: number, reason: WithdrawReason, hasEvent = true, adminOp?: Op): void {
+    if (hasEvent) this.trail?.withdrawn(slot, row, reason, adminOp);
     else this.trail?.none(slot);
     this.saveRow(slot, row);
     this.meant(EffectKind.withdrawn | (reason << 4), slot, row);

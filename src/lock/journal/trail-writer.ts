@@ -144,8 +144,9 @@ export class TrailWriter {
     else this.write(slot, row, kind, grantedAt(slot, row));
   }
 
-  withdrawn(slot: Slot, row: number, reason: WithdrawReason): void {
-    this.write(slot, row, TrailKind.withdrawn, 0, WITHDRAWN[reason]);
+  /** `adminOp` has the principal and the reason of an admin who cancels the wait. */
+  withdrawn(slot: Slot, row: number, reason: WithdrawReason, adminOp?: Op): void {
+    this.write(slot, row, TrailKind.withdrawn, 0, WITHDRAWN[reason], false, adminOp);
   }
 
   /** `op` has the principal and the reason of the forced release. */

@@ -12,6 +12,7 @@
  *   top       order:u8 isHistory:u8 limit:u16   key: the prefix                            top.ts
  *   waits     withStandbys:u8 0:u56             key: `readable`; metadata: `prefix`;       waits.ts
  *                                               owner: `prefixFilter`
+ *   others    0:u72                             metadata: the query as JSON                json-response.ts
  */
 import { Buffer } from 'node:buffer';
 import { Kind, Op } from '../../platform/op.ts';
@@ -67,8 +68,17 @@ export interface WaitsQuery {
   readonly withStandbys: boolean;
 }
 
+/** All waiters of one lock. */
+export interface QueueQuery {
+  readonly type: 'queue';
+  readonly slot: number;
+  readonly hash: number;
+  /** In base64, with which the longest key fits into an op's metadata. */
+  readonly key: string;
+}
+
 /** A worker scans its slots for these. */
-export type ScanQuery = ListQuery | JobsQuery | SessionsQuery | BusiestQuery | WaitsQuery;
+export type ScanQuery = ListQuery | JobsQuery | SessionsQuery | BusiestQuery | WaitsQuery | QueueQuery;
 
 /** The front of the other process responds to the last two. */
 export type Query =
@@ -78,19 +88,23 @@ export type Query =
   // A gateway's call to an owner, as JSON.
   | { readonly type: 'relay'; readonly call: string };
 
-const TYPES_BY_TOKEN_LENGTH: Partial<Record<number, Query['type']>> = {
+/** How a query is laid out in its op. Every new type of query has the form `json`. */
+type Form = Exclude<Query['type'], 'queue'> | 'json';
+
+const TYPES_BY_TOKEN_LENGTH: Partial<Record<number, Form>> = {
   1: 'activity',
   2: 'relay',
   4: 'top',
   6: 'sessions',
   7: 'jobs',
   8: 'waits',
+  9: 'json',
 };
 const WITH_SESSIONS: Uint8Array = new Uint8Array(3);
 const WITH_FILTER: Uint8Array = new Uint8Array(5);
 const NONE: Uint8Array = new Uint8Array(0);
 
-export function queryTypeOf(op: Op): Query['type'] {
+export function queryTypeOf(op: Op): Form {
   return TYPES_BY_TOKEN_LENGTH[op.tokenLength] ?? 'list';
 }
 
@@ -125,6 +139,8 @@ export function readQuery(op: Op): Query {
       const prefixFilter = string(op.ownerAt, op.ownerLength);
       return { type, readable: prefix, prefixFilter, prefix: metadata, withStandbys: token[0] === 1 };
     }
+    case 'json':
+      return JSON.parse(Buffer.from(metadata).toString()) as Query;
     case 'activity':
       return { type, historyMs: token[0] === 0 ? 0 : 2 ** token[0] };
     case 'relay':
@@ -170,6 +186,8 @@ export function queryOp(query: Query, op = new Op()): Op {
       const exponent = Math.ceil(Math.log2(Math.max(1, query.historyMs)));
       return withStrings(op, { token: Uint8Array.of(Math.min(255, exponent)) });
     }
+    case 'queue':
+      return withStrings(op, { token: new Uint8Array(9), metadata: Buffer.from(JSON.stringify(query)) });
     case 'relay':
       return withStrings(op, { token: new Uint8Array(2), metadata: Buffer.from(query.call) });
     case 'top': {

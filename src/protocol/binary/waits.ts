@@ -36,6 +36,16 @@ export interface Unlisted {
   readonly waiters: readonly Claimant[];
 }
 
+export interface QueuedWaiter extends Claimant {
+  /** The number of the effect that queued it. */
+  readonly number: number;
+}
+
+/** The response to the query for one lock's queue. */
+export interface QueueResponse {
+  readonly waiters: readonly QueuedWaiter[];
+}
+
 export interface WaitsResponse {
   /** The slots that were searched. */
   readonly slots: readonly number[];

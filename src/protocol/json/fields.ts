@@ -55,6 +55,7 @@ const OPEN = 1 << Kind.sessionOpen;
 const SESSION = (1 << Kind.sessionRenew) | (1 << Kind.sessionEnd) | (1 << Kind.sessionGet);
 const FORCE = 1 << Kind.force;
 const RESET = 1 << Kind.jobReset;
+const CANCEL_WAIT = 1 << Kind.cancelWait;
 const SKIP = 1 << Kind.jobSkip;
 
 /** For each field, a bit set of the op kinds that accept it. */
@@ -63,7 +64,8 @@ const BODY: Readonly<Record<string, number>> = {
   newLockToken: ADOPT,
   ttlMs: ACQUIRE | RENEW | ADOPT | OPEN,
   metadata: ACQUIRE | RENEW,
-  owner: ACQUIRE | ADOPT | OPEN,
+  owner: ACQUIRE | ADOPT | OPEN | CANCEL_WAIT,
+  reason: CANCEL_WAIT,
   sessionId: ACQUIRE | OPEN,
   lockToken: ACQUIRE | VERIFY,
   fencingToken: VERIFY,

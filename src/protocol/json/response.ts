@@ -40,6 +40,8 @@ const DETAILS: Readonly<Record<ErrorCode, string>> = {
   mode_conflict: 'The lock is in use in another mode or with another limit.',
   session_bound: 'The claim lasts as long as its session. Renew the session instead.',
   cancelled: 'The wait was cancelled.',
+  cancelled_by_admin:
+    'An admin has cancelled this wait. Release the locks that the call holds before you try again.',
   already_succeeded: 'This firing has succeeded, so it must not run again. Nothing was granted.',
   not_held: 'No claim on this lock has this token: it has expired, was released, or never existed.',
   session_ended: 'The session has ended together with its locks, or it never existed.',

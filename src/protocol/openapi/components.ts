@@ -3,7 +3,7 @@ import { claim, session } from '../claim-fields.ts';
 import * as jobs from './job-schemas.ts';
 import * as ops from './op-schemas.ts';
 import * as schemas from './schemas.ts';
-import { waits } from './wait-schemas.ts';
+import { cancelled, cancelWaitBody, waits } from './wait-schemas.ts';
 
 export const COMPONENTS = {
   AcquireBody: schemas.acquireBody,
@@ -25,6 +25,8 @@ export const COMPONENTS = {
   TopLocks: schemas.topLocks,
   TopHistory: schemas.topHistory,
   Waits: waits,
+  CancelWaitBody: cancelWaitBody,
+  Cancelled: cancelled,
   Verdict: schemas.verdict,
   Released: schemas.released,
   Session: session.extend({ forced: ops.forced }),

@@ -65,6 +65,7 @@ const ACQUIRE_ERRORS: readonly ErrorCode[] = [
   'wait_timeout',
   'mode_conflict',
   'cancelled',
+  'cancelled_by_admin',
   'not_held',
   'session_ended',
   'idempotency_mismatch',
@@ -194,6 +195,14 @@ export const ROUTES = {
     headers: [{ ...TOKEN, description: 'Required unless force is set' }],
     responses: { 204: undefined, 200: 'json' },
     errors: [...OP_ERRORS, 'not_held'],
+  },
+  cancelWait: {
+    method: 'POST',
+    path: '/v1/locks/{name}/cancel-wait',
+    summary: "End an owner's waits for a lock",
+    body: 'CancelWaitBody',
+    responses: { 200: 'Cancelled' },
+    errors: [...OP_ERRORS, 'mixed_versions'],
   },
   getLock: {
     method: 'GET',

@@ -33,6 +33,7 @@ const ADDS_STATE: Readonly<Record<Kind, Rule>> = {
   [Kind.release]: never,
   [Kind.cancel]: never,
   [Kind.force]: never,
+  [Kind.cancelWait]: never,
   [Kind.sessionEnd]: never,
   [Kind.stubEnd]: never,
   [Kind.get]: never,

@@ -151,7 +151,7 @@ describe('rights', () => {
       Kind.sessionEnd,
       Kind.sessionGet,
     ],
-    admin: [Kind.force, Kind.jobReset, Kind.jobSkip],
+    admin: [Kind.force, Kind.jobReset, Kind.jobSkip, Kind.cancelWait],
     operate: [],
     route: [],
   };

@@ -292,6 +292,7 @@ describe('callers with all combinations of namespaces, prefixes and rights', () 
     'POST /v1/locks/{name}/adopt': ['take', { newLockToken: TOKEN.replace('1', '0') }],
     'GET /v1/locks/{name}/history': ['see'],
     'GET /v1/locks': ['see'],
+    'POST /v1/locks/{name}/cancel-wait': ['force', { owner: 'nobody', reason: 'a test' }],
     'GET /v1/jobs': ['see'],
     'GET /v1/jobs/{name}': ['see'],
     'POST /v1/jobs/{name}/reset': ['force', { key: 'unknown' }],

@@ -67,6 +67,26 @@ test('a forced release spares a holder that the dialog has not shown, and names 
   expect(await barriersOn(page)).toEqual([]);
 });
 
+test.each([
+  ['#/lock/awaited', 'Queue, next waiter first'],
+  ['#/locks', 'Longest waits'],
+])("on %s, the button beside a waiter ends its owner's waits, and no claim", async (path, table) => {
+  await scene.http.acquire('awaited', { ...LONG, owner: 'keeper' });
+  for (let i = 0; i < 2; i++) await enqueue('awaited', { ...LONG, owner: 'impatient' });
+  const page = await open(path);
+  const row = page.getByRole('table', { name: table }).getByRole('row', { name: 'impatient' }).first();
+  await pressByKeyboard(row.getByRole('button', { name: 'Cancel wait' }));
+  await page.getByRole('dialog').getByText('impatient').waitFor();
+  expect(await barriersOn(page)).toEqual([]);
+  await page.getByLabel('Reason').fill('a deadlock');
+  await page.keyboard.press('Enter');
+  await page.locator('[role=status]:focus', { hasText: '2 waits cancelled.' }).waitFor();
+  expect((await scene.http.get('awaited')).body).toMatchObject({
+    holders: [{ owner: 'keeper' }],
+    queueLength: 0,
+  });
+});
+
 test('a double click releases the holders once, and not the waiters who follow them', async () => {
   for (const owner of ['a', 'b']) await acquire('clicks', { ...SEMAPHORE, owner });
   for (const owner of ['c', 'd']) await enqueue('clicks', { ...SEMAPHORE, owner });

@@ -62,12 +62,17 @@ describe.skipIf(etcdMissing || releaseMissing)('the upgrade', () => {
     await heldUpBy(stage.server, '--allow-rollback');
     expect(await diagnosis()).toEqual(matching(/^warn .*not final.*--allow-rollback/));
     const { lockToken } = (await stage.http.acquire('kept', { ttlMs: 600_000 })).body;
+    const body = { owner: 'nobody', reason: 'a test' };
+    const cancelWait = async () =>
+      (await stage.http.call('POST', '/v1/locks/kept/cancel-wait', { body })).body;
+    expect(await cancelWait()).toMatchObject({ code: 'mixed_versions' });
     await stage.server.stop();
     await stage.start(previous);
     await stage.server.kill();
 
     expect(await upgradeOf(await stage.start(current))).toEqual({ final: true });
     expect((await stage.http.renew('kept', lockToken)).status).toBe(200);
+    expect(await cancelWait()).toEqual({ cancelled: 0 });
     await stage.server.stop();
     await expectPreviousRejected();
     expect(await upgradeOf(await stage.start(reversible))).toEqual({ final: true });

@@ -6,6 +6,7 @@ import type * as Client from '../../../src/client/index.ts';
 import { until } from '../../../harness/patience.ts';
 import { type HoldfastServer, startHoldfast } from '../../../harness/servers/holdfast.ts';
 import { holdfastOf, LATEST_RELEASE, provideRelease } from '../../../harness/servers/release.ts';
+import { HttpClient, lockPath } from '../http.ts';
 import { useFolder } from '../../folder.ts';
 import { releaseMissing } from '../../servers/missing/release.ts';
 
@@ -69,6 +70,29 @@ describe.skipIf(releaseMissing)('against this server', () => {
       await session.end();
       expect(await client.get(name)).toMatchObject({ held: false });
     });
+
+    it.each(['an acquire', 'a group', 'a session', 'an election'] as const)(
+      'gives up %s whose wait an admin cancels',
+      async (what) => {
+        const [client, name, http] = [await open(), `${over}/cancelled/${what}`, new HttpClient(server.url)];
+        await client.acquire(name, LONG);
+        const wait = { waitMs: 300_000 };
+        const calls = {
+          'an acquire': () => client.acquire(name, wait),
+          'a group': () => client.acquireAll([`${over}/before`, name], wait),
+          'a session': async () => (await client.session()).acquire(name, wait),
+          'an election': () => client.elect(name),
+        };
+        const failure = calls[what]().catch((error: unknown) => error);
+        await until(async () => (await client.get(name)).queueLength === 1);
+        await http.call('POST', `${lockPath(name)}/cancel-wait`, {
+          body: { owner: 'released', reason: 'a test' },
+        });
+        const message = expect.stringContaining('An admin has cancelled this wait');
+        expect(await failure).toMatchObject({ message, retryable: false });
+        expect(await client.get(name)).toMatchObject({ held: true, queueLength: 0 });
+      },
+    );
 
     it('hands a lock over, and runs a firing once', async () => {
       const [first, second] = [await open(), await open()];

@@ -122,6 +122,10 @@ const OPS: Record<KindName, (targets: Targets) => WorkerOp[]> = {
     on('acquire', { token: `uuid:writer ${id}` }),
   ],
   force: () => [on('force', { fencingToken: 1 })],
+  // The session and one or two claims precede the crowd, so this is the number of one of these two members.
+  cancelWait: ({ next }) => [
+    on('cancelWait', { fencingToken: Math.max(next().attempt!, next().attempt!) + 2 }),
+  ],
   jobSkip: ({ next, id }) => [on('jobSkip', { firing: id }), on('jobSkip', { firing: next().firing ?? id })],
   jobGet: () => [on('jobGet', { limit: 1 })],
   jobReset: ({ id }) => [on('jobReset', { firing: id })],

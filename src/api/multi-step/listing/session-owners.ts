@@ -4,6 +4,7 @@ import { CODES, codeOfWire, type ErrorCode } from '../../../platform/errors.ts';
 import { Kind, Op, SESSION_KEY } from '../../../platform/op.ts';
 import type { ListedSession } from '../../../protocol/binary/page.ts';
 import { OpResponse, readResponse } from '../../../protocol/binary/response.ts';
+import type { Identified } from '../../../protocol/binary/waits.ts';
 import { decodeText } from '../../../protocol/field-checks.ts';
 import type { Coordinator } from '../coordination.ts';
 
@@ -34,7 +35,7 @@ export class SessionOwners {
   }
 
   /** Reads each session of these holders once. Returns the code of the first failure, if any. */
-  async load(holders: readonly ListedHolder[]): Promise<ErrorCode | undefined> {
+  async load(holders: readonly Pick<ListedHolder, 'session'>[]): Promise<ErrorCode | undefined> {
     await this.readWhile(
       holders.map(({ session }) => session),
       () => this.failure === undefined,
@@ -123,6 +124,10 @@ export class SessionOwners {
     op.principalLength = principal.length;
     return op;
   }
+}
+
+export function sessionOf({ session, principal = '' }: Identified): ListedSession | undefined {
+  return session === undefined ? undefined : { id: session, principal };
 }
 
 function keyOf({ id, principal }: ListedSession): string {

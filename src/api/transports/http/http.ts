@@ -24,6 +24,7 @@ import { hasBarePlus, mayNameClaim, rejectBarePlus } from './bare-plus.ts';
 import { ClusterHistory } from './cluster-history.ts';
 import { Exchange, type ExchangeContext, UNKNOWN_ORIGIN } from './exchange.ts';
 import { submitBatch } from './handlers/batch.ts';
+import { cancelWaitHandler } from './handlers/cancel-wait.ts';
 import { reportCaller } from './handlers/caller.ts';
 import { serveConsole, serveHome, CONSOLE_PATHS } from './handlers/console.ts';
 import { OneRequest, readFields, submitOne } from './handlers/ops.ts';
@@ -109,6 +110,7 @@ export class Http {
   /** The handler for each route in protocol/openapi/routes.ts. */
   private handlers(): { [Id in RouteId]: RouteHandler<QueryOf<Id>> } {
     const { settings } = this;
+    const cancelWait = cancelWaitHandler(settings);
     return {
       acquire: (exchange, request) =>
         this.submitFromBody(exchange, Kind.acquire, request.getHeader(STANDBY_HEADER)),
@@ -119,6 +121,10 @@ export class Http {
       downgradeLock: (exchange, request) => this.submitWithLockToken(exchange, request, Kind.downgrade),
       adoptLock: (exchange, request) => this.submitWithLockToken(exchange, request, Kind.adopt),
       releaseLock: (exchange, request, query) => this.release(exchange, request, query),
+      cancelWait: (exchange) => {
+        const name = nameOf(exchange);
+        if (name !== undefined) cancelWait(exchange, name);
+      },
       getLock: (exchange, _, query) => this.get(exchange, query),
       verifyLock: (exchange) => this.submitLockOp(exchange, new OneRequest(Kind.verify)),
       getLockHistory: this.expensive((exchange, query) => this.historyOf(exchange, query)),

@@ -177,6 +177,7 @@ function describe(slot: Slot, op: Op, notifications: NotificationWriter): number
     case Kind.jobReset:
     case Kind.jobSkip:
     case Kind.cancel:
+    case Kind.cancelWait:
       return ResponseFlag.hasEffect;
     case Kind.force:
     case Kind.stubEnd:

@@ -21,7 +21,14 @@ import { CODES, type ErrorCode } from '../../../platform/errors.ts';
 import { LIMITS } from '../../../platform/limits.ts';
 import type { WorkerCounters } from '../../../platform/metrics/counters.ts';
 import { Kind } from '../../../platform/op.ts';
-import { OpResponse, Event, HOLDER_EXPIRES_AT, writeResponse } from '../../../protocol/binary/response.ts';
+import {
+  OpResponse,
+  Event,
+  HOLDER_EXPIRES_AT,
+  Section,
+  writeResponse,
+} from '../../../protocol/binary/response.ts';
+import { detailOf } from '../../../protocol/json/response.ts';
 import type { Rejected } from '../../channel/rejected.ts';
 import type { WorkerWith } from '../../shard/dependencies.ts';
 import type { Activity } from '../activity/activity.ts';
@@ -42,6 +49,8 @@ export interface NotificationHost extends WorkerWith<'clock' | 'counters'> {
 export const NO_REQUEST = 0xffff_ffff;
 
 const response = new OpResponse();
+/** A binary client that doesn't know the code can still show this. */
+const CANCELLED_BY_ADMIN = new TextEncoder().encode(detailOf('cancelled_by_admin'));
 
 /** Reused for every response, because rounds copy its fields. */
 class ReusedRecipient implements Recipient {
@@ -110,6 +119,11 @@ export class NotificationWriter implements MachineObserver {
       response.retryAfterMs = LIMITS.retryAfterMs;
       const delayMs = delayLeftMs(slot, row, this.now);
       if (delayMs > 0) describeDelay(response, delayMs, holder !== 0);
+    } else if (code === 'cancelled_by_admin') {
+      response.sections = Section.detail;
+      response.detailBytes = CANCELLED_BY_ADMIN;
+      response.detailAt = 0;
+      response.detailLength = CANCELLED_BY_ADMIN.length;
     }
     const start = writeResponse(round.responses, response);
     const i = round.addFor(this.recipientOf(slot, waiter), wire, flags, start);

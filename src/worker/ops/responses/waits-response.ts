@@ -182,10 +182,11 @@ function unlistedOf(slot: Slot, row: number, shown: readonly number[], now: numb
   return { holders: distinctClaimants(slot, holders), waiters: distinctClaimants(slot, waiters) };
 }
 
+export function claimantOf(slot: Slot, row: number): Claimant {
+  return { owner: decodeText(slot.bytes, slot.ownerAt(row), slot.ownerLength(row)), ...identify(slot, row) };
+}
+
 function distinctClaimants(slot: Slot, rows: readonly number[]): Claimant[] {
-  const claimants = rows.map((row) => ({
-    owner: decodeText(slot.bytes, slot.ownerAt(row), slot.ownerLength(row)),
-    ...identify(slot, row),
-  }));
+  const claimants = rows.map((row) => claimantOf(slot, row));
   return [...new Map(claimants.map((one) => [JSON.stringify(one), one])).values()];
 }

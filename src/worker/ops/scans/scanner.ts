@@ -10,6 +10,7 @@ import type { OpIntake } from '../op-intake.ts';
 import { reject } from '../responses/decide.ts';
 import { JobsPage } from '../responses/job-pages.ts';
 import { ListingPage } from '../responses/listing.ts';
+import { respondWithQueue } from '../responses/queue-response.ts';
 import type { Round } from '../responses/round.ts';
 import { SessionsPage } from '../responses/sessions-page.ts';
 import { respondWithTop } from '../responses/top-response.ts';
@@ -43,6 +44,7 @@ export class SlotScanner implements Scanner {
     if (query.type === 'jobs') return this.list(op, new JobsPage(op, query, length, clock.wallMs()));
     if (query.type === 'sessions') return this.list(op, new SessionsPage(op, query, length));
     const servedSlot = (number: number) => slots.served.owned[number]?.slot;
+    if (query.type === 'queue') return respondWithQueue(this.rejectionsOf(op), op, query, servedSlot);
     const armedSlot = (number: number) => slots.restarts.complete(servedSlot(number));
     const worker = {
       activity,

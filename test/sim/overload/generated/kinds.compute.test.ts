@@ -10,9 +10,10 @@ import { drawFlood, type FloodTransport, OPS_OF } from './kinds.ts';
 import { World } from './scenario.ts';
 import type { Request } from './wire.ts';
 
-/** Only the server sends these. A listing over HTTP is an expensive read, which has tests of its own. */
+/** Only the server sends these. Their routes wait like expensive reads, which have tests of their own. */
 const NOT_FLOODED: readonly Kind[] = [
   Kind.list,
+  Kind.cancelWait,
   Kind.sessionJoin,
   Kind.sessionActivate,
   Kind.stubRenew,

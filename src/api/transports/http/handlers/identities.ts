@@ -3,13 +3,12 @@
  * of a claim's session instead of its secret id, and the principal only for admins.
  */
 import { LIMITS } from '../../../../platform/limits.ts';
-import type { ListedSession } from '../../../../protocol/binary/page.ts';
 import type { Identified, Waiting } from '../../../../protocol/binary/waits.ts';
 import type { LockState } from '../../../../protocol/responses.ts';
 import type { Clock } from '../../../../platform/clock.ts';
 import type { Coordinators } from '../../../multi-step/coordinators.ts';
 import type { Exchange } from '../exchange.ts';
-import { SessionOwners } from '../../../multi-step/listing/session-owners.ts';
+import { SessionOwners, sessionOf } from '../../../multi-step/listing/session-owners.ts';
 
 interface Context {
   readonly clock: Clock;
@@ -38,10 +37,6 @@ export async function identitiesOf(
       principal: isAdmin && claim.principal ? Buffer.from(claim.principal, 'latin1').toString() : undefined,
     };
   };
-}
-
-function sessionOf({ session, principal = '' }: Claim): ListedSession | undefined {
-  return session === undefined ? undefined : { id: session, principal };
 }
 
 /** Responds to `GET /v1/locks/{name}?waiters=true`. `members` is the state as the lock's owner has sent it. */
