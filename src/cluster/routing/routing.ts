@@ -380,6 +380,11 @@ export class Routing {
     return this.ownership.shares(from);
   }
 
+  /** The names of the shards that this process can't use, by their index. */
+  get downShards(): ReadonlyMap<number, string> {
+    return this.ownership.downShards;
+  }
+
   /** Whether any slot has no owner, as far as this process knows. */
   lacksOwner(): boolean {
     return this.ownership.lacksOwner((slot) => this.hasSlot(slot));

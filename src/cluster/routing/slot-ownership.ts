@@ -83,6 +83,12 @@ export class SlotOwnership {
     return this.map.isShardDown[shard] ?? false;
   }
 
+  get downShards(): ReadonlyMap<number, string> {
+    return new Map(
+      [...this.shards.entries()].filter(([shard, name]) => name !== '' && this.isShardDown(shard)),
+    );
+  }
+
   // ---- one slot
 
   /** Whether a local worker serves the slot, or its record names a live term of another process. */

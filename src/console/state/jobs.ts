@@ -23,7 +23,7 @@ export function hasFailures({ last, failed }: Job): boolean {
 export async function findJobs(prefix: string, cursor: string, maxAgeS: number): Promise<FoundJobs> {
   const missing = new Set<string>();
   const { items, nextCursor } = await readSection(cursor, async (parameters) => {
-    const query = new URLSearchParams({ prefix, ...parameters });
+    const query = new URLSearchParams({ prefix, partial: 'true', ...parameters });
     const list = await requestShared<JobList>(`jobs?${query}`, maxAgeS);
     for (const shard of list.missing ?? []) missing.add(shard);
     return { items: list.jobs, nextCursor: list.nextCursor };

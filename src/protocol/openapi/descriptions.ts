@@ -134,7 +134,7 @@ export const DESCRIPTIONS: Readonly<Record<RouteId, readonly string[]>> = {
     'or `overloaded` while other batches hold 64 MiB or these reads exceed their share of the time.',
   ],
   listJobs: [
-    'Each job has its newest record, but a skip never hides a failed or running attempt. Pages and rights',
+    'Each job has its latest attempt, or its newest skip if it has no attempt. Pages and rights',
     'are as for GET /v1/locks.',
   ],
   getJob: [

@@ -308,7 +308,12 @@ export const ROUTES = {
     method: 'GET',
     path: '/v1/jobs',
     summary: 'List jobs, each with its last firing',
-    query: z.object({ prefix: PREFIX, limit: PAGE_LIMIT, cursor: LIST_CURSOR }),
+    query: z.object({
+      prefix: PREFIX,
+      limit: PAGE_LIMIT,
+      cursor: LIST_CURSOR,
+      partial: FLAG.describe('Leave out the shards that are down, instead of failing'),
+    }),
     responses: { 200: 'JobList' },
     errors: [...TOP_ERRORS, 'moving'],
   },

@@ -63,7 +63,7 @@ fn main() {
     for name in env::args().skip(2) {
         use_lock(config, &name);
         println!("job {}\njob {}", run_once(config, &name), run_once(config, &name));
-        println!("attempts {}", api::list_jobs(config, Some(&name), None, None).unwrap().jobs[0].last.attempts);
+        println!("attempts {}", api::list_jobs(config, Some(&name), None, None, None).unwrap().jobs[0].last.attempts);
     }
 
     let token = api::acquire_lock(config, "plain", AcquireBody::new(), None, None).unwrap().lock_token;

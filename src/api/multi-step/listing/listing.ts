@@ -6,7 +6,8 @@
  * that order. Each term lists only its own slots and may stop early, so the combined
  * page is complete only up to the earliest position where one of them stopped. Slots may
  * change owners meanwhile. If two pages cover the same slot, the first one counts. If no
- * page covers a slot, the list would have a gap, so it is not returned.
+ * page covers a slot, the list would have a gap, so it is not returned. Nothing waits for a shard
+ * that is down: the listing fails at once, or with `partial` leaves its slots out.
  *
  * Each step queries only the owners of the next slots, for about their share of the missing locks. The first
  * step queries a few, and what they return shows how many the next one needs.
@@ -63,7 +64,8 @@ export interface Page {
 }
 
 export type Listed = 'locks' | 'jobs';
-export type ListQuery = QueryOf<'listJobs'> & Partial<QueryOf<'listLocks'>>;
+export type ListQuery = Pick<QueryOf<'listLocks'>, 'limit'> &
+  Partial<QueryOf<'listJobs'> & QueryOf<'listLocks'>>;
 
 export interface ListRequest {
   readonly listed: Listed;
@@ -74,6 +76,7 @@ export interface ListRequest {
   readonly bytesMax: number;
   readonly from: Position;
   readonly withSessions: true | undefined;
+  readonly mayBePartial: boolean;
 }
 
 interface Found extends Position {
@@ -106,7 +109,7 @@ const NO_HOLDERS: readonly ListedHolder[] = [];
 
 /** Returns undefined if the cursor is not one of this cluster. */
 export function listRequestOf(listed: Listed, query: ListQuery, slots: number): ListRequest | undefined {
-  const { prefix = '', owner = '', limit, cursor, sessionOwners } = query;
+  const { prefix = '', owner = '', limit, cursor, sessionOwners, partial = false } = query;
   const from = readCursor(cursor, slots);
   const withSessions = sessionOwners || undefined;
   return (
@@ -118,6 +121,7 @@ export function listRequestOf(listed: Listed, query: ListQuery, slots: number): 
       bytesMax: LIMITS.requestLargeStatesBytesMax,
       from,
       withSessions,
+      mayBePartial: partial,
     }
   );
 }
@@ -152,6 +156,8 @@ class Listing {
   private termLimit = 0;
   /** 1 for each slot that a page has covered. */
   private readonly covered: Uint8Array;
+  /** The shards that were down in any step, and whose slots the page leaves out. */
+  private readonly down = new Set<string>();
   private readonly response = new OpResponse();
   private readonly page = new ListPage();
   /** Undefined if the list is complete to its end. */
@@ -183,6 +189,7 @@ class Listing {
       const step = (await this.collect(filter)) ?? this.merge();
       if (step === 'unfinished') continue;
       if ('shown' in step) return this.render(step);
+      if (step === GAP && this.down.size > 0) return shardsDown(this.down);
       if (!UNSERVED.has(step.code) || !this.hasTimeToRetry) return step;
       await this.backOff();
       if (signal.aborted) return { code: 'cancelled', detail: '' };
@@ -192,7 +199,13 @@ class Listing {
 
   /** Adds a page from each owner of the next slots. */
   private async collect(sessionFilter: Uint8Array | undefined): Promise<Rejection | undefined> {
-    const all = this.context.routing.shares(this.from.slot).sort((a, b) => a.first - b.first);
+    const { routing } = this.context;
+    const { downShards } = routing;
+    for (const name of downShards.values()) this.down.add(name);
+    const all = routing
+      .shares(this.from.slot)
+      .filter(({ shard }) => !downShards.has(shard))
+      .sort((a, b) => a.first - b.first);
     const shares = all.slice(0, this.terms);
     const unasked = all.at(shares.length);
     this.bound = unasked && { slot: unasked.first, key: Buffer.alloc(0), isPlanned: true };
@@ -217,6 +230,10 @@ class Listing {
     if (pages.code !== undefined) return { code: pages.code, detail: '' };
     for (const page of pages.body) this.addPage(page);
     return undefined;
+  }
+
+  private get isPartial(): boolean {
+    return this.query.mayBePartial && this.down.size > 0;
   }
 
   private get missing(): number {
@@ -273,7 +290,7 @@ class Listing {
     const sure = [...this.listed, ...found.sort(compare)];
     const shown = sure.slice(0, countThatFits(sure, this.query));
     const next = shown.length < sure.length ? shown[shown.length - 1] : bound;
-    if (this.hasGap(next)) return GAP;
+    if (!this.isPartial && this.hasGap(next)) return GAP;
     const isFull = shown.length < sure.length || shown.length === this.query.limit;
     if (!bound?.isPlanned || isFull || this.steps >= LIST_STEPS_MAX) return { shown, next };
     this.continueAt(bound, sure);
@@ -287,7 +304,8 @@ class Listing {
     if ('code' in states) return states;
     const list = states.map((members) => `{${members}}`).join(',');
     const cursor = next === undefined ? '' : `,"nextCursor":"${writeCursor(next)}"`;
-    return { members: `"${this.query.listed}":[${list}]${cursor}` };
+    const missing = this.isPartial ? `,"missing":${JSON.stringify([...this.down])}` : '';
+    return { members: `"${this.query.listed}":[${list}]${cursor}${missing}` };
   }
 
   /** Returns the states that match the owner, each as JSON without braces. */
@@ -339,6 +357,11 @@ class Listing {
     timer.cancel();
     this.delayMs = nextBackoffMs(this.delayMs, LIMITS.resumeMsMax);
   }
+}
+
+function shardsDown(names: ReadonlySet<string>): Rejection {
+  const detail = `Shard ${[...names].join(' and ')} can't be used, so the list would be incomplete.`;
+  return { code: 'shard_unavailable', detail };
 }
 
 /** Each worker bounds only its own page. The first lock always fits, so that the cursor advances. */

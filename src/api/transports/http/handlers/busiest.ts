@@ -60,7 +60,14 @@ export function historyOf(
   });
   const sums = new Map(locks.map((lock) => [lock, sum(lock.counts)]));
   locks.sort((a, b) => sums.get(b)! - sums.get(a)! || (a.name < b.name ? -1 : 1));
-  return { by: by as TopHistory['by'], stepMs: STEP_MS, from: from * STEP_MS, locks: locks.slice(0, limit) };
+  const completeFrom = Math.max(from, ...responses.map(({ tookSlotIn = 0 }) => tookSlotIn + 1));
+  return {
+    by: by as TopHistory['by'],
+    stepMs: STEP_MS,
+    from: from * STEP_MS,
+    completeFrom: completeFrom * STEP_MS,
+    locks: locks.slice(0, limit),
+  };
 }
 
 /** Groups the workers' entries by lock name, leaving out locks that the caller may not see. */
