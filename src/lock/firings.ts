@@ -32,9 +32,6 @@ const SLOT_STORED_BYTES_MAX = 16 * 2 ** 20;
  */
 export const FULLNESS_MAX = { longHistory: 3 / 4, newJob: 7 / 8, other: 1 } as const;
 
-/** A retried release is looked for among this many of the job's newest records. */
-const RELEASES_SEARCHED_MAX = 10_000;
-
 type Ending = Exclude<FiringOutcome, 'running'>;
 
 export function jobKeyOf(op: Op): string {
@@ -136,14 +133,8 @@ export function reportedBy(op: Op): 'succeeded' | 'failed' | undefined {
 export function reportLate(decision: Decision, op: Op, outcome: 'succeeded' | 'failed'): boolean {
   const principal = latin1(op.bytes, op.principalAt, op.principalLength);
   const wanted = fingerprintOf(op.bytes, op.tokenAt, op.tokenLength, principal);
-  let firing = decision.slot.jobs?.jobs.get(jobKeyOf(op))?.newest;
-  for (
-    let left = RELEASES_SEARCHED_MAX;
-    left > 0 && firing !== undefined && firing.tokenFingerprint !== wanted;
-    left--
-  )
-    firing = firing.older;
-  if (firing?.tokenFingerprint !== wanted) return false;
+  const firing = decision.slot.jobs?.jobs.get(jobKeyOf(op))?.findEnded(wanted);
+  if (firing === undefined) return false;
   if (firing.outcome !== 'lost' || outcome !== 'succeeded') return firing.outcome === outcome;
   const event = { why: TrailWhy.succeeded, claim: firing.number, principal };
   const late = { ...firing, endedAt: endTimeOf(decision, firing) };

@@ -90,6 +90,8 @@ export class Job implements JobRecord {
   newest: Firing | undefined = undefined;
   oldest: Firing | undefined = undefined;
   private index: Map<string, Firing> | undefined = undefined;
+  /** Exists only once a job with many records has had a late or retried release, which few ever do. */
+  private byToken: Map<number, Firing> | undefined = undefined;
 
   constructor(key: string) {
     this.key = key;
@@ -99,6 +101,18 @@ export class Job implements JobRecord {
     if (this.index !== undefined) return this.index.get(key);
     let firing = this.newest;
     while (firing !== undefined && firing.key !== key) firing = firing.older;
+    return firing;
+  }
+
+  /** The newest record whose ended claim had this token. */
+  findEnded(tokenFingerprint: number): Firing | undefined {
+    if (this.byToken === undefined && this.index !== undefined) {
+      this.byToken = new Map();
+      for (const firing of this.index.values()) this.indexToken(firing);
+    }
+    if (this.byToken !== undefined) return this.byToken.get(tokenFingerprint);
+    let firing = this.newest;
+    while (firing !== undefined && firing.tokenFingerprint !== tokenFingerprint) firing = firing.older;
     return firing;
   }
 
@@ -135,13 +149,21 @@ export class Job implements JobRecord {
       for (let one = this.newest; one !== undefined; one = one.older) this.index.set(one.key, one);
     }
     this.index?.set(firing.key, firing);
+    this.indexToken(firing);
     return firing;
   }
 
   remove(firing: Firing): void {
     this.link(firing.older, firing.newer);
     this.index?.delete(firing.key);
+    if (this.byToken?.get(firing.tokenFingerprint) === firing) this.byToken.delete(firing.tokenFingerprint);
     this.size--;
+  }
+
+  private indexToken(firing: Firing): void {
+    const { byToken } = this;
+    if (byToken === undefined || firing.tokenFingerprint === 0) return;
+    if (firing.number > (byToken.get(firing.tokenFingerprint)?.number ?? 0)) byToken.set(firing.tokenFingerprint, firing);
   }
 
   private link(older: Firing | undefined, newer: Firing | undefined): void {
