@@ -163,7 +163,8 @@ export class Job implements JobRecord {
   private indexToken(firing: Firing): void {
     const { byToken } = this;
     if (byToken === undefined || firing.tokenFingerprint === 0) return;
-    if (firing.number > (byToken.get(firing.tokenFingerprint)?.number ?? 0)) byToken.set(firing.tokenFingerprint, firing);
+    if (firing.number > (byToken.get(firing.tokenFingerprint)?.number ?? 0))
+      byToken.set(firing.tokenFingerprint, firing);
   }
 
   private link(older: Firing | undefined, newer: Firing | undefined): void {

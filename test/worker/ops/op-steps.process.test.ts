@@ -243,3 +243,21 @@ test.each([on('force'), on('stubEnd', { session: SESSION })])(
     expect(await stepsForEach(LIMITS.holdersMax)).toBeLessThan(GROWTH_MAX * (await stepsForEach(FEW)));
   },
 );
+
+test('a release with an outcome finds its firing in about as many steps among many records', async () => {
+  const stepsAmong = async (records: number): Promise<number> => {
+    const rig = new SlotRig();
+    const report = (i: number): number => rig.run(on('release', { ...member(i), flags: ['failed'] })).status;
+    const run = (i: number): void => {
+      rig.run(on('acquire', { ...member(i), firing: `firing ${i}` }));
+      report(i);
+    };
+    times(records, run);
+    report(0);
+    run(records);
+    await takeSteps();
+    expect([0, records, records + 1].map(report)).toEqual([204, 204, 410]);
+    return takeSteps();
+  };
+  expect(await stepsAmong(3_000)).toBeLessThan(GROWTH_MAX * (await stepsAmong(FEW)));
+});
