@@ -71,8 +71,7 @@ func (c *Client) claim(ctx context.Context, a *acquiring) (*Lock, error) {
 //	  └─┴─ rejected, and time is left to wait
 //	       rejected, cancelled, no response ─► an error, and whatever may be held is released
 //
-// Before it is sent, it may be parked: for a pause, then in its lock's [longQueue], and then in its
-// session while that is a [newSession].
+// Before it is sent, it may be parked: for a pause, and then in its lock's [longQueue].
 type acquiring struct {
 	call
 	client  *Client
@@ -82,16 +81,14 @@ type acquiring struct {
 	session *Lock          // of an acquire, or nil
 	maxHold *time.Duration // nil: no limit
 
-	ranked               // in the long queue or the new session
+	ranked               // in the long queue
 	order  time.Duration // its rank there, which rises with each call
 	// These are set until the first response of an attempt.
-	queue      *longQueue
-	isInRound  bool
-	newSession *newSession
-	counted    *time.Timer // set while it counts against the bounds of new sessions
+	queue     *longQueue
+	isInRound bool
 }
 
-// firstResponse says how an attempt has left its long queue and its new session.
+// firstResponse says how an attempt has left its long queue.
 type firstResponse int
 
 const (
@@ -127,14 +124,6 @@ func (a *acquiring) start(pause time.Duration) {
 	case queue != nil && !a.waitUntil.IsZero():
 		queue.add(a)
 	default:
-		a.pace()
-	}
-}
-
-func (a *acquiring) pace() {
-	if a.session != nil && !a.session.members.newSession.isOver() {
-		a.session.members.newSession.add(a)
-	} else {
 		a.send()
 	}
 }
@@ -169,9 +158,6 @@ func (a *acquiring) makeRoom(how firstResponse, next func()) {
 	if queue := a.queue; queue != nil {
 		queue.remove(a, how)
 		defer queue.advance()
-	}
-	if a.newSession != nil {
-		a.newSession.remove(a, how)
 	}
 	next()
 }

@@ -38,12 +38,11 @@ type Client struct {
 	renewals      schedule
 	subscriptions map[string]*subscription // by name
 	queues        map[string]*longQueue    // by name
-	newSessions   newSessions
-	lastOrder     time.Duration  // of an acquire
-	finishing     int            // open calls that record finished work, for which a closed client stays connected
-	firings       map[*Lock]bool // the running ones
-	closeParams   closeParams    // of the first Close
-	finishClosing func()         // nil until the first Close; it runs once, without the mutex
+	lastOrder     time.Duration            // of an acquire
+	finishing     int                      // open calls that record finished work, for which a closed client stays connected
+	firings       map[*Lock]bool           // the running ones
+	closeParams   closeParams              // of the first Close
+	finishClosing func()                   // nil until the first Close; it runs once, without the mutex
 }
 
 // New returns a client for the service at url, which may list several URLs, separated by commas. It

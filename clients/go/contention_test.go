@@ -110,22 +110,6 @@ func TestALongQueueIsSentInRoundsThatDouble(t *testing.T) {
 	equal(t, len(r.queues), 0)
 }
 
-func TestASessionIsPacedOnlyWhileItIsNew(t *testing.T) {
-	t.Parallel()
-	r, params := newRig(t, 1)
-	var acquires []*acquiring
-	for i := range 1_000 {
-		acquires = append(acquires, r.begin(fmt.Sprint(i), params[1]))
-	}
-	for i := range newSessionAcquires {
-		sent := r.inFlight(acquires)
-		equal(t, len(sent), newSessionAcquires)
-		equal(t, sent[newSessionAcquires-1], i+newSessionAcquires-1)
-		r.respond(acquires[i], []message{grantResponse, queuedEvent}[i%2])
-	}
-	equal(t, len(r.inFlight(acquires)), 900)
-}
-
 func TestEveryParkedAcquireEndsOnceAndLeavesNothingBehind(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(12) {
@@ -146,7 +130,7 @@ func TestEveryParkedAcquireEndsOnceAndLeavesNothingBehind(t *testing.T) {
 				}
 			}
 			equal(t, len(r.results), len(acquires))
-			equal(t, [4]int{len(r.queues), r.newSessions.open, len(r.newSessions.ready), r.conn.agenda.waits}, [4]int{})
+			equal(t, [2]int{len(r.queues), r.conn.agenda.waits}, [2]int{})
 			equal(t, len(r.conn.agenda.timers), len(r.conn.open))
 			for _, one := range params[1:] {
 				equal(t, len(one.session.members.parked), 0)
@@ -171,7 +155,6 @@ func (r *rig) actAtRandom(t *testing.T, params []params, random *rand.Rand) (acq
 		case !a.isParked:
 			r.respond(a, []message{grantResponse, queuedEvent, fullResponse}[action%3])
 		}
-		equal(t, r.newSessions.open <= newSessionsOpenMax, true)
 	}
 	return acquires
 }

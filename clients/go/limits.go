@@ -58,12 +58,6 @@ const (
 	// The pauses of a local queue double between these bounds while the service accepts none of its waits.
 	queuePauseMin = 10 * time.Millisecond
 	queuePauseMax = 250 * time.Millisecond
-	// A session is new until newSessionAcquires have had a response, and has at most as many open.
-	newSessionAcquires = 100
-	// newSessionsOpenMax bounds the open acquires of all new sessions together.
-	newSessionsOpenMax = 256
-	// An acquire counts for newSessionPatience at most, so that an unavailable shard can't block the others.
-	newSessionPatience = 2 * time.Second
 )
 
 // The connection.

@@ -85,7 +85,7 @@ func (q *longQueue) sendRound() {
 		a := q.waiting[0]
 		q.waiting.remove(a)
 		a.isInRound = true
-		a.pace()
+		a.send()
 	}
 	q.roundSize = min(2*q.roundSize, waitersMax)
 }

@@ -22,12 +22,12 @@ type members struct {
 	suspects, unverified []*Lock
 	openVerifies         int
 
-	newSession newSession
-	parked     map[*acquiring]bool // the acquires that the service can't tell of the session's end
+	client *Client
+	parked map[*acquiring]bool // the acquires that the service can't tell of the session's end
 }
 
 func newMembers(c *Client) *members {
-	return &members{all: map[*Lock]bool{}, recent: map[*Lock]bool{}, newSession: newSession{client: c}, parked: map[*acquiring]bool{}}
+	return &members{all: map[*Lock]bool{}, recent: map[*Lock]bool{}, client: c, parked: map[*acquiring]bool{}}
 }
 
 func (m *members) add(l *Lock) {
@@ -100,7 +100,7 @@ func (m *members) suspect(l *Lock) {
 }
 
 func (m *members) verifySuspects() {
-	for len(m.suspects) > 0 && m.openVerifies < verifiesMax && !m.newSession.client.conn.isClosing {
+	for len(m.suspects) > 0 && m.openVerifies < verifiesMax && !m.client.conn.isClosing {
 		l := m.suspects[0]
 		if l.isSuspect, m.suspects = false, m.suspects[1:]; l.ended == "" {
 			m.verify(l)

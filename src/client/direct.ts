@@ -60,10 +60,10 @@ export class DirectConnections implements Connections {
 
   submit(call: Call, pauseMs?: number): void {
     if (!this.#pause && !this.#isClosing) this.#check();
-    const { name, op, session } = call;
+    const { name, op, params } = call;
     // A lock stops being counted just before its release.
     if (op !== Op.release && this.#locate(name) && this.#counts[this.#bucket] === 0)
-      this.#chosen[this.#bucket] = session ? 0 : this.#ownerOf(this.#slot);
+      this.#chosen[this.#bucket] = params.sessionId ? 0 : this.#ownerOf(this.#slot);
     this.#of(name).submit(call, pauseMs);
   }
 

@@ -83,12 +83,6 @@ export const QUEUE_PAUSE_MS = 10;
 export const QUEUE_PAUSE_MS_MAX = 250;
 /** Over HTTP, a wait that has not been rejected for this long is taken to be queued. */
 export const PRESUME_QUEUED_MS = 100;
-/** A session is new until this many acquires have had a response, and has at most as many without one. */
-export const NEW_SESSION_ACQUIRES = 100;
-/** The most acquires without a response in all new sessions together. */
-export const NEW_ACQUIRES_MAX = 256;
-/** How long an acquire counts against those two bounds. */
-export const NEW_ACQUIRE_MS = 2_000;
 
 // ---- the connection
 

@@ -57,7 +57,6 @@ class Scene:
 @pytest.fixture
 def scene(service: Service, monkeypatch: pytest.MonkeyPatch) -> Iterator[Scene]:
     monkeypatch.setattr(_limits, "DELAY", PATIENCE)
-    monkeypatch.setattr(_limits, "NEW_SESSION_PATIENCE", 600)
     service.manual = {"acquire"}
     loop = asyncio.new_event_loop()
     thread = Thread(target=loop.run_forever, daemon=True)
@@ -193,31 +192,6 @@ def test_a_surplus_wait_ends_with_its_time_its_session_or_its_client(scene: Scen
     scene.expect("")
     scene.run(scene.client.close())
     assert set(map(code_of, others)) == {"closed"}
-
-
-def test_new_sessions_have_few_open_acquires(scene: Scene, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(_limits, "NEW_SESSION_ACQUIRES", 2)
-    monkeypatch.setattr(_limits, "NEW_SESSIONS_OPEN_MAX", 3)
-    first, second = (scene.run(scene.client.session()) for _ in range(2))
-    calls = {name: scene.start((first if name < "x" else second).acquire(name)) for name in "abcdefxyz"}
-    # It must not overtake the session's acquire of that lock.
-    scene.start(scene.client.acquire("f", owner="F"))
-    a, b, _ = scene.expect("abx")
-    calls["y"].cancel()
-    scene.expect("")
-    a.grant()
-    scene.expect("z")
-    b.push(id=b["id"], event="queued")
-    scene.expect("cdefF")
-
-
-def test_a_silent_shard_does_not_block_a_new_session(scene: Scene, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(_limits, "NEW_SESSION_ACQUIRES", 1)
-    monkeypatch.setattr(_limits, "NEW_SESSION_PATIENCE", 0.01)
-    session = scene.run(scene.client.session())
-    for name in "abc":
-        scene.start(session.acquire(name))
-    scene.expect("abc")
 
 
 def test_a_new_watcher_gets_a_fresh_state_alone(scene: Scene) -> None:

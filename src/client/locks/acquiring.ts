@@ -40,7 +40,7 @@ export interface AcquireDefaults {
 
 export class Acquiring extends Call {
   readonly maxHoldMs: number;
-  declare session: SessionClaim | undefined;
+  readonly session: SessionClaim | undefined;
   readonly #keeper: Keeper;
   readonly #options: AcquireOptions & { readonly [GROUP_WAIT_UNTIL]?: number };
   #resolve!: (lock: HeldLock | Promise<never>) => void;

@@ -74,8 +74,6 @@ export class Call {
   isAutomatic = false;
   /** For an acquire that its group sends again at its own pace: `rate_limited` and `overloaded` end it. */
   isPaced = false;
-  /** For an acquire in a session: the same object for all of them. */
-  session: object | undefined;
 
   // ---- set by the connection
   /** Unique among the open calls. */

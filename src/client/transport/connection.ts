@@ -35,7 +35,6 @@ import {
 } from '../limits.ts';
 import { cannotServe, Delays, isRenewal } from './leaving.ts';
 import type { Link } from './link.ts';
-import { NewSessions } from './calls/new-sessions.ts';
 import { OpenCalls } from './calls/open-calls.ts';
 import * as Op from '../protocol/ops.ts';
 import { StallWarning } from './stall-warning.ts';
@@ -95,7 +94,6 @@ export class Connection {
   #rejectedAt = [-Infinity, -Infinity];
   readonly #delays = new Delays();
   readonly #open: OpenCalls;
-  readonly #newSessions: NewSessions;
   /** At most FRAME_CALLS. */
   #unsent: Call[] = [];
   /** Open calls that pause before they are sent again. */
@@ -122,7 +120,6 @@ export class Connection {
     this.#settings = settings;
     this.#events = events;
     this.#open = new OpenCalls(events.count);
-    this.#newSessions = new NewSessions(host, (call) => this.#queue(call));
     this.#stallWarning = new StallWarning(host, this.#open, settings.warnAfterMs);
     this.#nextId = host.lastRequestId ?? 0;
     this.#dialer = new Dialer(host, settings, {
@@ -161,12 +158,14 @@ export class Connection {
       this.#state = { name: 'dialing', isAfterRest: false };
     if (pauseMs === Infinity) call.isDeferred = true;
     else if (pauseMs > 0) this.#pause(call, pauseMs);
-    else this.#newSessions.submit(call);
+    else this.#queue(call);
     if (!this.#ticker) this.#wake(LINGER_MS);
   }
 
   resume(call: Call): void {
-    if (this.#open.has(call)) this.#newSessions.submit(call);
+    if (!this.#open.has(call)) return;
+    call.isDeferred = false;
+    this.#queue(call);
   }
 
   /** Ends a call with this error, if it is still open. */
@@ -180,7 +179,6 @@ export class Connection {
   forget(call: Call): boolean {
     if (!this.#open.has(call)) return false;
     this.#open.delete(call);
-    this.#newSessions.settle(call);
     this.#unsent = this.#unsent.filter((one) => one !== call);
     this.#state.flow?.forget(call);
     this.#paused.get(call)?.cancel();
@@ -359,7 +357,6 @@ export class Connection {
     this.#dialer.worked();
     if (response.status < 200) {
       call.rejection = undefined;
-      this.#newSessions.settle(call, true);
       return call.responded(response);
     }
     if (response.code === '') {
@@ -371,7 +368,6 @@ export class Connection {
       if (this.#retry(call, response)) return;
     }
     this.#open.delete(call);
-    this.#newSessions.settle(call, true);
     call.responded(response);
     this.#draining?.callEnded();
   }
@@ -584,7 +580,6 @@ export class Connection {
     this.#open.activateDue(now);
     for (const call of this.#open.active()) this.#checkCall(call, now);
     this.#leaveIfOverdue(now);
-    this.#newSessions.tick(now);
     const isExpecting = this.#open.size > 0;
     if (this.#link) this.#checkLink(this.#link, isExpecting, now);
     this.#stallWarning.tick(now, this.#trouble, this.#events.isNeeded());
@@ -640,7 +635,6 @@ export class Connection {
     if (now > continueAt) return this.#continue(call);
     if (call.silentMs !== undefined) {
       if (call.silentMs >= 0 || now - call.sentAt < PRESUME_QUEUED_MS) return;
-      this.#newSessions.settle(call, true);
       this.#stallWarning.confirmed(call);
       call.presumedQueued();
     }

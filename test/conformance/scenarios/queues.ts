@@ -1,14 +1,11 @@
-/** Acquires that wait in the client: behind a full queue, or in a new session. */
+/** Acquires that wait in the client behind a full queue. */
 import { describe, expect } from 'vitest';
 import { WebSocket } from 'ws';
 import { until } from '../../../harness/patience.ts';
 import type { Held } from '../driver.ts';
 import { fillQueue } from '../full-queue.ts';
-import { EVENTUALLY, namesBelow, scenario, type Scene, stage, tapped, WAIT } from '../stage.ts';
+import { EVENTUALLY, scenario, type Scene, stage, tapped, WAIT } from '../stage.ts';
 import type { Tap } from '../tap.ts';
-
-/** An acquire counts against the bounds of new sessions for 2 s. The rest allows for coarse timers. */
-const COUNTED_MS = 1_700;
 
 /** Holds the scene's lock, and fills its queue. The result frees both. */
 async function fillSceneQueue({ witness, name, onTestFinished }: Scene): Promise<() => Promise<void>> {
@@ -24,37 +21,7 @@ async function retriedOwners(tap: Tap): Promise<unknown[]> {
   return [...tap.acquired('owner')];
 }
 
-function newSessions(): void {
-  for (const [sessions, locks, bound] of [
-    [1, 120, 100],
-    [4, 75, 256],
-  ]) {
-    scenario(
-      `${sessions === 1 ? 'a new session has' : 'all new sessions have'} at most ${bound} recent acquires open`,
-      async (scene) => {
-        const { tap, client } = await tapped(scene);
-        const groups = namesBelow(scene.name, sessions).map((name) => namesBelow(name, locks));
-        const leads = new Set<unknown>(groups.map(([first]) => first));
-        const opened = await Promise.all(groups.map(() => client.session()));
-        const sentAt = new Map<unknown, number>();
-        const deliver = tap.delayAcquires(({ name }) => {
-          if (!leads.has(name) && !sentAt.has(name)) sentAt.set(name, performance.now());
-          return !leads.has(name);
-        });
-        const startedAt = performance.now();
-        const acquiring = opened.map((session, i) => session.acquireAll(groups[i]));
-        await until(() => sentAt.size > bound);
-        expect([...sentAt.values()][bound] - startedAt).toBeGreaterThan(COUNTED_MS);
-        deliver();
-        await Promise.all(acquiring);
-      },
-    );
-  }
-}
-
 describe('waits in the client', () => {
-  newSessions();
-
   scenario(
     'behind a full queue only the oldest wait is retried, and all are served in order',
     async (scene) => {

@@ -3,7 +3,7 @@ import { expect } from 'vitest';
 import { WebSocket } from 'ws';
 import { until } from '../../../harness/patience.ts';
 import { pause } from '../../../harness/servers/holdfast.ts';
-import { NEW_SESSION_ACQUIRES, QUEUE_PAUSE_MS_MAX, TIMEOUT_MS } from '../../../src/client/limits.ts';
+import { QUEUE_PAUSE_MS_MAX, TIMEOUT_MS } from '../../../src/client/limits.ts';
 import type { Client, Held, Session } from '../driver.ts';
 import { fillQueue } from '../full-queue.ts';
 import { Call, type Cell } from './cell.ts';
@@ -174,11 +174,14 @@ export const watch: Feature = {
   },
 };
 
+/** Enough to make the session wide. */
+const NEW_SESSION_WAITS = 110;
+
 export const newSession: Feature = {
   holdsLocks: true,
   async prepare(cell) {
     const session = await cell.client.session();
-    const waits = await singleWaits(cell, session, 3, NEW_SESSION_ACQUIRES + 10);
+    const waits = await singleWaits(cell, session, 3, NEW_SESSION_WAITS);
     return {
       ...waits,
       session,

@@ -15,7 +15,6 @@ from ._errors import ClosedError, HoldfastError, UnavailableError, error_of, hel
 from ._keeper import Keeper
 from ._long_queue import LongQueue
 from ._loop import now
-from ._new_sessions import NewSessions
 from ._options import Params
 from ._session import BoundClaim, SessionClaim, session_ended
 from ._values import Message
@@ -30,7 +29,6 @@ class Acquires:
         self._orders = itertools.count()
         self._sleepers: set[Caller] = set()
         self._long_queues: dict[str, LongQueue] = {}
-        self._new_sessions = NewSessions()
 
     async def acquire(
         self,
@@ -89,9 +87,7 @@ class Acquires:
             if call.wait_until and (queue := self._long_queues.get(call.name)):
                 if not await queue.callers.wait(self._caller(order, session), call.wait_until):
                     raise error_of(queue.rejection)
-                call.on_settled += (queue.settle,)
-            if self._new_sessions.concerns(call.name, session):
-                await self._new_sessions.admit(self._caller(order, session), call, session)
+                call.on_settled = queue.settle
             if session is not None:
                 self._check_open(session)
                 session.acquires.add(call)

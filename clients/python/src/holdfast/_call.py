@@ -45,8 +45,8 @@ class Call(Pending[Outcome]):
     is_final = False
     # For an acquire: whether it is one of many of a group, which slows down by itself if it is throttled.
     is_pipelined = False
-    # For an acquire: these get the event `queued` or the final response, or None if it ends without either.
-    on_settled: tuple[Callable[[Message | None], None], ...] = ()
+    # For an acquire: it gets the event `queued` or the final response, or None if it ends without either.
+    on_settled: Callable[[Message | None], None] | None = None
 
     def __init__(self, request: Message, give_up_at: float, wait_until: float = 0.0) -> None:
         self.request = request
@@ -56,8 +56,8 @@ class Call(Pending[Outcome]):
         self.wait_until = wait_until
 
     def settle(self, response: Message | None) -> None:
-        listeners, self.on_settled = self.on_settled, ()
-        for listener in listeners:
+        listener, self.on_settled = self.on_settled, None
+        if listener is not None:
             listener(response)
 
     def may_have_forced(self) -> bool:

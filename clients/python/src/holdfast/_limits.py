@@ -52,12 +52,6 @@ GROUP_PAUSE_MAX: Final = 0.5
 # The range of the pause after `queue_full`.
 QUEUE_PAUSE_MIN: Final = 0.01
 QUEUE_PAUSE_MAX: Final = 0.25
-# A session is new until so many acquires have had a response, and has at most so many without one.
-NEW_SESSION_ACQUIRES: Final = 100
-# The acquires without a response of all new sessions together.
-NEW_SESSIONS_OPEN_MAX: Final = 256
-# An acquire counts toward those bounds for this long, so that a failed shard can't block the others.
-NEW_SESSION_PATIENCE: Final = 2.0
 
 # ---- how long a lock is trusted
 

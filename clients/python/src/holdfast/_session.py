@@ -13,7 +13,7 @@ from ._errors import HoldfastError
 from ._keeper import Keeper
 from ._loop import now
 from ._values import Message
-from ._waiting import Caller, Gate
+from ._waiting import Caller
 
 # Responses to a release that no retry would change.
 _FINAL = (None, "not_held", "session_ended", "bad_request", "forbidden")
@@ -35,13 +35,7 @@ class SessionClaim(Claim):
         # Open acquires, and those that wait in the client. They fail when the session ends.
         self.acquires: set[Call] = set()
         self.sleepers: set[Caller] = set()
-        # While it is new: how many acquires have had a response, and the bound on those without one.
-        self.responses = 0
-        self.gate = Gate(limits.NEW_SESSION_ACQUIRES)
         super().__init__(keeper, grant)
-
-    def is_new(self) -> bool:
-        return self.responses < limits.NEW_SESSION_ACQUIRES
 
     def stop(self) -> None:
         super().stop()

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import math
 
-from . import _limits as limits
 from ._errors import HoldfastError
 from ._job import Pending
 from ._schedule import Schedule
@@ -59,38 +58,3 @@ class CallerQueue:
     def wake_first(self) -> None:
         """The caller runs until its next wait before this returns."""
         self._callers[self._order.first()[1]].resolve(True)
-
-
-class Gate:
-    """A fair semaphore for callers."""
-
-    def __init__(self, permits: float) -> None:
-        self.free = permits
-        self.queue = CallerQueue()
-        self._is_wake_due = False
-
-    async def enter(self, caller: Caller, until: float) -> bool:
-        if (self.free <= 0 or self.queue) and not await self.queue.wait(caller, until):
-            return False
-        self.free -= 1
-        return True
-
-    def leave(self) -> None:
-        self.free += 1
-        self._wake_soon()
-
-    def _wake_soon(self) -> None:
-        # Not at once: a woken caller may leave straight away, and the stack would grow with the queue.
-        if self.free > 0 and self.queue and not self._is_wake_due:
-            asyncio.get_running_loop().call_soon(self._wake)
-            self._is_wake_due = True
-
-    def _wake(self) -> None:
-        try:
-            for _ in range(limits.POSTS_PER_TURN):
-                if self.free <= 0 or not self.queue:
-                    break
-                self.queue.wake_first()
-        finally:
-            self._is_wake_due = False
-            self._wake_soon()

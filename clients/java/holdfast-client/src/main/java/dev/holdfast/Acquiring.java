@@ -13,7 +13,7 @@ import java.util.function.Consumer;
  * the next event about it is read.
  *
  * <pre>
- * held back by {@link LongQueues} or {@link NewSessions}, if at all
+ * held back by {@link LongQueues}, if at all
  *   ▲ ▼
  *   │ sent ─ granted ─► the caller gets the lock
  *   │ ├─ granted, but its time is over ─► released, and sent again
@@ -41,7 +41,6 @@ final class Acquiring<T> {
   private boolean isDelivered;
 
   /** Whether the current token has had a response or an event. */
-  private boolean hasResponse;
 
   /** Ends a pause, or the wait in a local queue. */
   private EventLoop.Timer timer;
@@ -126,10 +125,6 @@ final class Acquiring<T> {
     holdFor(call.waitUntil - now(), () -> connection.fail(call, error));
   }
 
-  void leaveLocalQueue() {
-    connection.guard(call, this::submit);
-  }
-
   void send() {
     stopHolding();
     connection.guard(call, () -> connection.submit(call));
@@ -160,21 +155,12 @@ final class Acquiring<T> {
     }
     call.token = UUID.randomUUID().toString();
     call.sends = 0;
-    hasResponse = false;
     return true;
   }
 
   private void enqueue() {
     if (call.waitUntil == 0 || keeper.longQueues.admits(this)) {
-      submit();
-    }
-  }
-
-  private void submit() {
-    if (session == null) {
       send();
-    } else {
-      keeper.newSessions.submit(this, session.locks.progress);
     }
   }
 
@@ -192,15 +178,7 @@ final class Acquiring<T> {
   }
 
   private void queued() {
-    reportToSession(true);
     keeper.longQueues.remove(this, true);
-  }
-
-  private void reportToSession(boolean isResponse) {
-    if (session != null && !hasResponse) {
-      hasResponse = isResponse;
-      keeper.newSessions.remove(this, session.locks.progress, isResponse);
-    }
   }
 
   private boolean hasSessionEnded() {
@@ -209,7 +187,6 @@ final class Acquiring<T> {
 
   private void done(Message response, HoldfastException error) {
     stopHolding();
-    reportToSession(response.status() != 0);
     if (response.code().equals("queue_full") && now() < call.waitUntil) {
       waitLocally(response, error);
       return;

@@ -27,7 +27,6 @@ final class Keeper implements Connection.Listener {
   final Watches watches;
   final OpenLeases leases;
   final LongQueues longQueues;
-  final NewSessions newSessions;
   final AtomicLong acquires = new AtomicLong();
   final Schedule expiries = new Schedule();
   final Schedule renewals = new Schedule();
@@ -60,7 +59,6 @@ final class Keeper implements Connection.Listener {
     watches = new Watches(connection);
     leases = new OpenLeases(connection.loop);
     longQueues = new LongQueues(connection.loop);
-    newSessions = new NewSessions(connection.loop);
     // A class that is first used while the heap is full may stay unusable for good.
     Log.initialize();
   }

@@ -70,7 +70,7 @@ final class LongQueues {
       isFull = false;
       while (round.size() < roundSize && !waits.isEmpty()) {
         round.add(waits.first());
-        waits.pollFirst().leaveLocalQueue();
+        waits.pollFirst().send();
       }
     }
   }

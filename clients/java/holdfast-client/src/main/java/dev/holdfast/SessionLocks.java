@@ -16,8 +16,6 @@ final class SessionLocks {
   /** In a keep-alive's list of forced locks, this stands for too many to list. */
   private static final long ANY_TOKEN = 0;
 
-  final NewSessions.Progress progress = new NewSessions.Progress();
-
   /** The acquires that wait in the client, so that the service can't end them with the session. */
   final Set<Call> heldBack = new HashSet<>();
 

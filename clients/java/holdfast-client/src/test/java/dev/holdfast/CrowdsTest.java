@@ -5,12 +5,8 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import dev.holdfast.ScriptedServer.Request;
-import dev.holdfast.internal.EventLoop;
-import dev.holdfast.internal.Limits;
 import java.time.Duration;
-import java.util.HashSet;
 import java.util.List;
-import java.util.stream.IntStream;
 import org.junit.jupiter.api.Test;
 
 /** Many calls that share a name or a session. */
@@ -81,32 +77,6 @@ class CrowdsTest extends Scripted {
     assertNothingElseIsSent();
     client.close();
     assertEquals("closed", closed.error().code());
-  }
-
-  @Test
-  void aNewSessionsSurplusAcquiresWaitButNotForEver() throws Exception {
-    var names = IntStream.range(0, 102).mapToObj(Integer::toString).toList();
-    var caller = call(session().lockAll(names)::acquire);
-    var lead = server.next("acquire");
-    long startedAt = EventLoop.now();
-    lead.grant(HOUR_MS);
-    // The client changes servers because of the delay, and sends the same tokens again.
-    var tokens = new HashSet<String>();
-    while (tokens.size() <= Limits.NEW_SESSION_ACQUIRES) {
-      var request = server.next();
-      if (request.op().equals("acquire")) {
-        tokens.add(request.token());
-      }
-    }
-    assertTrue(EventLoop.now() - startedAt >= Limits.NEW_SESSION_PATIENCE_MS);
-    caller.thread().interrupt();
-    while (!tokens.isEmpty()) {
-      var request = server.next();
-      if (request.op().equals("release")) {
-        request.respond(204);
-        tokens.remove(request.token());
-      }
-    }
   }
 
   @Test

@@ -214,14 +214,5 @@ public final class Limits {
   public static final long GROUP_PAUSE_MIN_MS = 10;
   public static final long GROUP_PAUSE_MAX_MS = 500;
 
-  /** A session is new until so many acquires had a response, and has no more in flight. */
-  public static final int NEW_SESSION_ACQUIRES = 100;
-
-  /** The acquires that all new sessions together have in flight. */
-  public static final int NEW_SESSIONS_ACQUIRES_MAX = 256;
-
-  /** An acquire counts for only so long, so that one unavailable shard can't block the others. */
-  public static final long NEW_SESSION_PATIENCE_MS = 2_000;
-
   private Limits() {}
 }
