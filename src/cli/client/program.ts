@@ -117,7 +117,7 @@ holdfast release deploy`,
         .argParser(duration(0))
         .default(0, '0, do not wait'),
     );
-  withMode(command).action((name: string, flags: AcquireFlags) =>
+  withMode(command, 'user@host').action((name: string, flags: AcquireFlags) =>
     respond(flags, async () => (await import('./claims.ts')).acquire(name, flags)),
   );
 }
@@ -504,7 +504,7 @@ holdfast run mail-api --limit 3 -- ./send-mails.sh  # at most three at a time`,
     .addOption(
       new Option(
         '--grace <duration>',
-        'time between SIGTERM and SIGKILL when the lock is about to be lost; at most a third of the TTL',
+        'time between SIGTERM and SIGKILL, at most a third of the TTL; with --once or --keep, also how long the processes that the command leaves behind may take to finish',
       )
         .argParser(duration(0))
         .default(5_000, '5s'),
@@ -528,7 +528,7 @@ holdfast run mail-api --limit 3 -- ./send-mails.sh  # at most three at a time`,
       Exit.notAcquired,
     )
     .option('--lost-exit-code <code>', 'exit code if the lock was lost', integer(0, 255), Exit.lost);
-  withMode(command).action((name: string, words: string[], flags: RunFlags) =>
+  withMode(command, 'command@host:pid').action((name: string, words: string[], flags: RunFlags) =>
     respond(flags, async () => {
       // If a first `--` protects a lock name such as "-x", commander leaves the second `--` in the arguments.
       const own = words[0] === '--' ? words.slice(1) : words;
@@ -546,7 +546,7 @@ function ttlOption(description: string): Option {
     .default(30_000, '30s');
 }
 
-function withMode(command: Command): Command {
+function withMode(command: Command, defaultOwner: string): Command {
   return command
     .addOption(new Option('--shared', 'acquire the lock in shared mode').conflicts('limit'))
     .option('--limit <n>', 'use the lock as a semaphore with this many permits', integer(1, LIMIT_MAX))
@@ -555,7 +555,10 @@ function withMode(command: Command): Command {
       "how many of the semaphore's permits to take (default: 1)",
       integer(1, LIMIT_MAX),
     )
-    .option('--owner <label>', 'label that others see as the holder (default: user@host)');
+    .option(
+      '--owner <label>',
+      `label that others see as the holder (HOLDFAST_OWNER; default: ${defaultOwner})`,
+    );
 }
 
 function duration(min: number, max = Infinity): (text: string) => number {

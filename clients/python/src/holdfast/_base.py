@@ -37,6 +37,7 @@ from ._options import (
     string_of,
     urls_of,
 )
+from ._owner import environment_owner
 from ._runtime import Runtime
 from ._scopes import returns_to_with
 from ._session import SessionClaim
@@ -159,8 +160,8 @@ class BaseClient(Acquirer):
         api_key: a key, or a function that returns the current access token for each new connection.
         ca_file: a PEM file with the certificate authorities to trust, instead of the system's.
         ssl_context: full control over TLS, instead of `ca_file`.
-        owner, ttl: the defaults of this client's locks. Without an owner, they name this process, as in
-            "orders@web-2:4711". An empty one turns that off.
+        owner, ttl: the defaults of this client's locks. Without an owner, they get HOLDFAST_OWNER or name
+            this process, as in "orders@web-2:4711". An empty one turns that off.
         timeout: how long a call may take beyond its `wait`.
         """
         urls = urls_of(url)
@@ -168,6 +169,8 @@ class BaseClient(Acquirer):
         key, tls = Key(api_key), _tls_of(urls, ca_file, ssl_context)
         self._settings = Settings(urls, key, tls, timeout, cluster_id_of(cluster_id))
         self._defaults = _defaults_of({}, seconds_of("ttl", ttl, limits.TTL_MIN, limits.TTL_MAX), owner)
+        # An invalid variable fails here, and not at the first call.
+        environment_owner()
         self._ca_file = None if ca_file is None else os.path.abspath(ca_file)
         self._has_own_tls = ssl_context is not None
         self._is_closed = False
