@@ -56,7 +56,7 @@ class LockLostError(HoldfastError):
     The lock of a cancelled firing reports `cancelled`.
     """
     work_returned: bool = False
-    """Whether a block, a decorated function or the work of `once` has returned. Its effects may then stand."""
+    """Whether a block, a decorated function or the work of `once` has returned. Its effects may stand."""
     value: object = None
     """What that work has returned."""
 
