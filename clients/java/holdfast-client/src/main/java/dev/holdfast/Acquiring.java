@@ -40,8 +40,6 @@ final class Acquiring<T> {
   private volatile T created;
   private boolean isDelivered;
 
-  /** Whether the current token has had a response or an event. */
-
   /** Ends a pause, or the wait in a local queue. */
   private EventLoop.Timer timer;
 
@@ -112,7 +110,7 @@ final class Acquiring<T> {
   }
 
   /** Keeps the call open without sending it. */
-  void hold() {
+  private void hold() {
     call.isHeldBack = true;
     if (session != null) {
       session.locks.heldBack.add(call);
@@ -120,7 +118,7 @@ final class Acquiring<T> {
     connection.submit(call);
   }
 
-  /** Like {@link #hold}, and fails with this error when the wait is over. */
+  /** Keeps the call unsent, and fails with this error when the wait is over. */
   void holdUntilItsEnd(HoldfastException error) {
     holdFor(call.waitUntil - now(), () -> connection.fail(call, error));
   }
