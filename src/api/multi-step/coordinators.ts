@@ -3,7 +3,6 @@ import type { Routing } from '../../cluster/routing/routing.ts';
 import { Kind, type Op } from '../../platform/op.ts';
 import { isSessionKind } from '../../protocol/field-checks.ts';
 import { Atomic } from './atomic.ts';
-import { WaitCanceller } from './cancel-waits.ts';
 import { InternalCalls } from './internal-calls.ts';
 import type { AtomicBatches, Coordinator, SessionCoordinator, Waits } from './coordination.ts';
 import { KnownSessions } from './sessions/known-sessions.ts';
@@ -17,7 +16,7 @@ export interface Coordinators {
   readonly sessions: SessionCoordinator;
   readonly atomic: AtomicBatches;
   readonly orphans: Orphans;
-  readonly canceller: WaitCanceller;
+  readonly calls: InternalCalls;
 }
 
 /**
@@ -54,6 +53,5 @@ export function createCoordinators(
   const known = new KnownSessions();
   const sessions = new Sessions({ calls, known, waits });
   const orphans = new Orphans(calls, connections);
-  const canceller = new WaitCanceller(routing, calls, sessions);
-  return { waits, sessions, atomic: new Atomic({ calls, known }), orphans, canceller };
+  return { waits, sessions, atomic: new Atomic({ calls, known }), orphans, calls };
 }

@@ -5,6 +5,7 @@ import { type Fields, FieldSource } from '../../../../protocol/json/fields.ts';
 import { OpBuilder } from '../../../../protocol/json/request.ts';
 import type { Cancelled } from '../../../../protocol/responses.ts';
 import { ExpensiveReads } from '../../../admission/expensive-reads.ts';
+import { WaitCanceller } from '../../../multi-step/cancel-waits.ts';
 import type { Exchange } from '../exchange.ts';
 import { flowOf, type HttpContext } from './ops.ts';
 
@@ -53,8 +54,10 @@ function isAdmitted(context: HttpContext, exchange: Exchange, op: Op): boolean {
   return rejection === undefined;
 }
 
-async function respond({ coordinators }: HttpContext, exchange: Exchange, op: Op): Promise<void> {
-  const { code, body } = await coordinators.canceller.cancel(op);
+async function respond({ routing, coordinators }: HttpContext, exchange: Exchange, op: Op): Promise<void> {
+  const { code, body } = await new WaitCanceller(routing, coordinators.calls, coordinators.sessions).cancel(
+    op,
+  );
   if (code === undefined) exchange.json(200, JSON.stringify({ cancelled: body } satisfies Cancelled));
   else exchange.fault(code, code === 'outcome_unknown' ? PARTLY_DONE : undefined);
 }
