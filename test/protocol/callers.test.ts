@@ -1,5 +1,7 @@
 /** JSON requests with callers, sessions and Idempotency-Keys, and forced releases. */
 import { describe, expect, test } from 'vitest';
+import { queryReaderOf } from '../../src/api/transports/http/query-reader.ts';
+import { ROUTES } from '../../src/protocol/openapi/routes.ts';
 import { Kind, KindFlag, OpFlag } from '../../src/platform/op.ts';
 import { ANONYMOUS } from '../../src/protocol/caller.ts';
 import { type Fields, FieldSource } from '../../src/protocol/json/fields.ts';
@@ -158,7 +160,12 @@ describe('a forced release', () => {
     const builder = new OpBuilder();
     builder.begin(Kind.force, '', ANONYMOUS);
     builder.nameBytes(Buffer.from('a'), 'path/name');
-    builder.force(new Map(Object.entries(given)));
+    const query = queryReaderOf(ROUTES.releaseLock.query)(
+      String(new URLSearchParams(given)),
+      builder.problems,
+    );
+    if (query === undefined) return builder;
+    builder.force(query);
     builder.fields({}, FieldSource.body, []);
     builder.end();
     return builder;

@@ -17,6 +17,7 @@ import { fieldRejection, type Fields, type FieldSource } from './fields.ts';
 import { checkFiringKey, findFiringConflict } from '../firing-checks.ts';
 import { type JsonScan, ScannedText } from './scan.ts';
 import type { KeyedTokens } from '../keyed-token.ts';
+import type { QueryOf } from '../openapi/routes.ts';
 import { Scratch } from '../scratch.ts';
 import { makeToken } from '../token.ts';
 import {
@@ -186,14 +187,10 @@ export class OpBuilder {
   }
 
   /** Sets the query parameters of a forced release; at least one of them is given. */
-  force(given: ReadonlyMap<string, string>): void {
-    if (given.get('force') !== 'true') this.problem('query/force', 'must be true');
-    this.reason(given.get('reason'), 'query/reason');
-    const fencingToken = given.get('fencingToken');
-    if (fencingToken !== undefined) {
-      const isNumber = /^[0-9]{1,16}$/.test(fencingToken);
-      this.fencingToken(isNumber ? Number(fencingToken) : undefined, 'query/fencingToken');
-    }
+  force({ force, reason, fencingToken }: QueryOf<'releaseLock'>): void {
+    if (force === undefined) this.problem('query/force', 'must be true');
+    this.reason(reason, 'query/reason');
+    this.op.wantedFencingToken = fencingToken ?? 0;
   }
 
   /** Sets what a release reports about its firing. */

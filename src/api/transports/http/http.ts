@@ -128,7 +128,10 @@ export class Http {
       getLock: (exchange, _, query) => this.get(exchange, query),
       verifyLock: (exchange) => this.submitLockOp(exchange, new OneRequest(Kind.verify)),
       getLockHistory: this.expensive((exchange, query) => this.historyOf(exchange, query)),
-      listLocks: this.shared((exchange, query) => this.list(exchange, 'locks', query)),
+      listLocks: this.shared(
+        (exchange, query) => this.list(exchange, 'locks', query),
+        settings.gate.listings,
+      ),
       getTopLocks: this.shared((exchange, query) => this.top(exchange, query, { isHistory: false })),
       getTopLocksHistory: this.shared((exchange, query) => this.top(exchange, query, { isHistory: true })),
       getWaits: this.shared((exchange, query) => this.waits(exchange, query)),
@@ -241,14 +244,16 @@ export class Http {
   }
 
   /** Gives the route its own queue, so that a flood or an outage behind one route does not block the others. */
-  private expensive<Query>(read: Read<Query>): RouteHandler<Query> {
-    const reads = new ExpensiveReads(this.settings);
+  private expensive<Query>(
+    read: Read<Query>,
+    reads = new ExpensiveReads(this.settings),
+  ): RouteHandler<Query> {
     return (exchange, _, query) => reads.submit(exchange, () => read(exchange, query));
   }
 
   /** An expensive read whose response is shared by console viewers that accept a slightly older one. */
-  private shared<Query>(read: Read<Query>): RouteHandler<Query> {
-    const submit = this.expensive(read);
+  private shared<Query>(read: Read<Query>, reads?: ExpensiveReads): RouteHandler<Query> {
+    const submit = this.expensive(read, reads);
     return (exchange, request, query) =>
       this.sharedResponses.respond(exchange, request.getHeader('cache-control'), () =>
         submit(exchange, request, query),
@@ -282,8 +287,7 @@ export class Http {
       return exchange.malformed([{ pointer: 'query/outcome', detail: 'a forced release has no outcome' }]);
     const request = new OneRequest(isForced ? Kind.force : Kind.release);
     request.outcome = outcome;
-    if (isForced)
-      request.force = new Map(Object.entries(query).map(([name, value]) => [name, String(value)]));
+    if (isForced) request.force = query;
     else request.lockToken = headers.getHeader(TOKEN_HEADER);
     this.submitLockOp(exchange, request);
   }

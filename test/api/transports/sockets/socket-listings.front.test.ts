@@ -119,7 +119,7 @@ test('one listing runs, a bounded number wait, and a renewal passes them all', a
   expect(await call({ id: 5, op: 'get', name: 'a' })).toMatchObject({ id: null, code: 'bad_request' });
 });
 
-test('sockets share the permits of expensive reads, and a closed socket returns its own', async () => {
+test('sockets share the permits of HTTP, and a closed socket returns its own', async () => {
   stallQueries();
   const others = [];
   for (let i = 0; i < LIMITS.expensiveReadsRunningMax; i++) others.push(await open(rig, 'holdfast.v1.json'));
@@ -127,7 +127,7 @@ test('sockets share the permits of expensive reads, and a closed socket returns 
   await until(() => queries === 2 * others.length);
   rig.worker.fate = () => undefined;
   let isListed = false;
-  const listing = call({ op: 'list' }).finally(() => (isListed = true));
+  const listing = fetch(`${rig.url}/v1/locks`).finally(() => (isListed = true));
   for (let i = 0; i < 5; i++) await fetch(`${rig.url}/v1/jobs`);
   expect(isListed).toBe(false);
   others[0].ws.terminate();

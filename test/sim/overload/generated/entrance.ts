@@ -113,7 +113,7 @@ function partsOf({ op, name, reason, ...fields }: Request): [OneRequest, Fields]
   const request = new OneRequest(kindOf({ op }));
   const { lockToken = '', sessionId = '', ...others } = fields;
   request.name = name;
-  if (reason !== undefined) request.force = new Map(Object.entries({ force: 'true', reason }));
+  if (reason !== undefined) request.force = { force: 'true', reason };
   if (op === 'job.get') request.page = { limit: 10, before: 0 };
   if (needsLockToken(request.kind)) request.lockToken = lockToken;
   else if (name === undefined && op !== 'session.open') request.session = { id: sessionId, pointer: '' };

@@ -23,6 +23,7 @@ import type { Connection, Connections } from '../../../connections/connections.t
 import type { Coordinator } from '../../../multi-step/coordination.ts';
 import { type Coordinators, coordinatorOf } from '../../../multi-step/coordinators.ts';
 import { hasBarePlus, rejectBarePlus } from '../bare-plus.ts';
+import type { QueryOf } from '../../../../protocol/openapi/routes.ts';
 import type { Exchange } from '../exchange.ts';
 import { respondWithWaiters } from './identities.ts';
 import { mayHoldLock } from '../../../multi-step/orphans.ts';
@@ -53,7 +54,7 @@ export class OneRequest {
   idempotencyKey = '';
   standby = '';
   /** Query parameters of a forced release. */
-  force: ReadonlyMap<string, string> | undefined;
+  force: QueryOf<'releaseLock'> | undefined;
   /** What a release reports about its firing. */
   outcome: string | undefined;
   /** Which of a job's firings to get. */
