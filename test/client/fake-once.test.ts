@@ -142,3 +142,19 @@ test('work that gives up its lock is no success', async () => {
   await expect(released).rejects.toMatchObject({ code: 'lock_lost', reason: 'released' });
   expect(await holdfast.once('report', 'monday', {}, () => 1)).toMatchObject({ ran: true });
 });
+
+test('a close returns while fake time is paused and a firing waits for another lock', async () => {
+  const service = start();
+  const holdfast = service.client();
+  const blocker = await service.client().acquire('account');
+  let isWorking = false;
+  const firing = holdfast.once('report', 'monday', {}, () => {
+    isWorking = true;
+    return holdfast.using('account', { waitMs: 60_000 }, () => 7);
+  });
+  await vi.advanceTimersByTimeAsync(1);
+  expect(isWorking).toBe(true);
+  await holdfast.close({ graceMs: 0 });
+  await blocker.release();
+  expect(await firing).toEqual({ ran: true, value: 7 });
+});

@@ -72,9 +72,7 @@ export class Closing {
   /** Runs until the grace period ends. */
   #timer: Timer | undefined;
   /** Set while firings run: they and the leaderships, and the function that lets `close` return. */
-  #deferred: { readonly held: Closable[]; readonly resolve: (done: Promise<void>) => void } | undefined;
-  /** The short wait for releases of a `close` that returns before the firings have ended. */
-  #flushed: Promise<void> | undefined;
+  #deferred: { readonly held: Closable[]; readonly resolve: (done?: Promise<void>) => void } | undefined;
   /** The locks whose holders have yet to release them, by the claims that renew them and by their own tokens. */
   readonly #awaited = new Multimap<Closable['renewer'], Closable>();
   readonly #byToken = new Map<string, Closable>();
@@ -143,7 +141,9 @@ export class Closing {
     this.isGraceOver = true;
     this.#renew();
     for (const { name } of this.#client.firings) this.#host.warn?.(stillRunning(name));
-    this.#deferred.resolve((this.#flushed = this.#connection.drain()));
+    // The process may exit next, so the releases of the standbys are sent. Other open calls may be the job's.
+    this.#connection.flush();
+    this.#deferred.resolve();
   }
 
   /** @param ended the locks that have ended since `close` was called, whose holders may not have released them */
@@ -174,11 +174,7 @@ export class Closing {
     this.isGraceOver = true;
     if (release === false) for (const renewer of this.#awaited.keys()) this.#drop(renewer);
     else for (const lock of held) if (this.#isLeftOver(lock)) void lock.release();
-    if (this.#awaited.size === 0) {
-      // A wait that began earlier would end too soon for these releases.
-      if (this.#flushed) await this.#flushed;
-      return this.#connection.finish();
-    }
+    if (this.#awaited.size === 0) return this.#connection.finish();
     this.#emptied = () => {
       this.#stopRenewing?.();
       void this.#connection.finish();
