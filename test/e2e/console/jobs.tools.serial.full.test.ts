@@ -91,7 +91,7 @@ test('an admin skips a firing of a job that has no record', async () => {
   }
   expect(await barriersOn(page)).toEqual([]);
   await pressByKeyboard(dialog.getByRole('button', { name: 'Skip' }));
-  await page.getByRole('row', { name: '<b>24.12. skipped' }).waitFor();
+  await page.getByRole('row', { name: /^<b>24\.12\. *space +skipped/ }).waitFor();
   expect((await scene.http.acquire('holiday', { firing: '<b>24.12. ' })).body.code).toBe('already_succeeded');
 });
 
