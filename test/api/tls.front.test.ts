@@ -1,12 +1,15 @@
+import { once } from 'node:events';
 import * as https from 'node:https';
+import { buffer } from 'node:stream/consumers';
 import type { TLSSocket } from 'node:tls';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Authority, createAuthority } from '../../src/cli/dev/local-authority.ts';
 import { type Certificate, readCertificate } from '../../src/platform/config/certificate.ts';
+import { Exchange } from '../../src/api/transports/http/exchange.ts';
 import type { Listener } from '../../src/api/transports/listeners/listener.ts';
 import { newListener } from './rig/listener.ts';
 import { type Rig, startRig } from './rig/rig.ts';
@@ -119,6 +122,19 @@ describe('a front with TLS', () => {
     }
     expect(ids).toEqual(sent);
     socket.terminate();
+  });
+
+  test('a response that is larger than the buffers of the kernel arrives whole', async () => {
+    const bytes = Buffer.from(Uint32Array.from({ length: 3_000_000 }, (_, i) => i).buffer);
+    const context = { isDraining: () => false, shedReport: { count: () => {} } };
+    const other = newListener(
+      (response, request) => new Exchange(context, response, request).file(200, {}, bytes),
+      first,
+    );
+    onTestFinished(() => other.close());
+    const url = `https://127.0.0.1:${await other.listen('127.0.0.1', 0)}/`;
+    const [response] = await once(https.get(url, { ca: authority.cert, agent: false }), 'response');
+    expect(bytes.equals(await buffer(response))).toBe(true);
   });
 
   test('nobody else can listen on the port', async () => {
