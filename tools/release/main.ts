@@ -36,7 +36,6 @@ const scratch = mkdtempSync(join(tmpdir(), 'holdfast-release-'));
 process.once('exit', () => rmSync(scratch, { recursive: true, force: true, maxRetries: 3 }));
 for (const signal of ['SIGINT', 'SIGTERM'] as const)
   process.once(signal, () => process.exit(128 + constants.signals[signal]));
-const usersEnv = { ...process.env };
 
 /** Announces a step, and returns an empty folder for it. */
 function step(title: string): string {
@@ -44,11 +43,11 @@ function step(title: string): string {
   return mkdtempSync(join(scratch, 'step-'));
 }
 
-/** Runs on the image's Node, as every benchmark does, and shows its progress. */
+/** Shows its progress. */
 async function compareSpeed(): Promise<void> {
   console.log('comparing the speed with that of the latest release');
   const args = ['bench/run.ts', 'compare'];
-  const child = spawn(process.execPath, args, { cwd: ROOT, env: usersEnv, stdio: 'inherit' });
+  const child = spawn(process.execPath, args, { cwd: ROOT, stdio: 'inherit' });
   // SIGTERM lets it stop its servers.
   process.once('exit', () => child.kill('SIGTERM'));
   const [code] = await once(child, 'exit');
