@@ -53,7 +53,9 @@ export class LostOwners {
   }
 
   /** @param isReadable false for a shard whose terms are those of an old read */
-  update(living: readonly LivingTerm[], isReadable: (shard: number) => boolean): void {
+  update(ofMap: Iterable<LivingTerm>, isReadable: (shard: number) => boolean): void {
+    // The owner map clears the `info` of a term when it ends.
+    const living = Array.from(ofMap, ({ shard, info }) => ({ shard, info }));
     for (const { info } of living) if (info.state === 'leaving') this.stopping.add(info.process);
     const current = Map.groupBy(living, ({ info }) => info.address);
     for (const [address, terms] of current) {

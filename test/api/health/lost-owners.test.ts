@@ -1,13 +1,18 @@
 /** Which owners a process reports as lost. A term is written "ADDRESS[:FLAG…]", and is in shard 0 unless flagged. */
 import { beforeEach, expect, test } from 'vitest';
 import { LOST_OWNER_MS, LostOwners } from '../../../src/api/health/lost-owners.ts';
+import { OwnerMap } from '../../../src/cluster/routing/owner-map.ts';
 import { SteppedClock } from '../rig/stepped-clock.ts';
 
+const SHARDS = ['s0', 's1'];
+
 let clock: SteppedClock;
+let map: OwnerMap;
 let owners: LostOwners;
 
 beforeEach(() => {
   clock = new SteppedClock(0);
+  map = new OwnerMap(1, SHARDS, 'self1');
   owners = new LostOwners('self', clock);
 });
 
@@ -26,7 +31,11 @@ function see(terms: string, { unreadable = [] as number[] } = {}): string[] {
     };
     return { shard: Number(flags.includes('s1')), info };
   });
-  owners.update(living, (shard) => !unreadable.includes(shard));
+  for (const [shard, name] of SHARDS.entries()) {
+    const infos = living.filter((term) => term.shard === shard).map(({ info }) => info);
+    map.terms({ kind: 'terms', shard: name, terms: infos }, () => {});
+  }
+  owners.update(map.living(), (shard) => !unreadable.includes(shard));
   return owners.list().map(({ address }) => address);
 }
 
