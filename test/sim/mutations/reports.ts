@@ -45,7 +45,7 @@ export const REPORT_MUTATIONS: readonly Mutation[] = [
   {
     name: 'a listing ignores slots that no page covers',
     file: 'src/api/multi-step/listing/listing.ts',
-    find: 'if (this.hasGap(next))',
+    find: 'if (!this.isPartial && this.hasGap(next))',
     replace: 'if (false)',
     profile: 'side',
     seeds: 30,
