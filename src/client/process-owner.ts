@@ -18,7 +18,7 @@ let label: Label | undefined;
 /** Empty where there is no host name, as in a browser. Throws if `HOLDFAST_OWNER` is invalid. */
 export function processOwner(): Label {
   if (label) return label;
-  const text = isNode ? ownerInNode(globalThis.process) : '';
+  const text = isNode ? ownerInNode() : '';
   const bytes = ENCODER.encode(text);
   if (bytes.length > OWNER_CHARACTERS_MAX || /\p{Cc}/u.test(text))
     throw badRequest(
@@ -28,7 +28,8 @@ export function processOwner(): Label {
 }
 
 /** @param program replaces the name of the script */
-export function ownerInNode(node: NodeJS.Process, program?: string): string {
+export function ownerInNode(program?: string): string {
+  const node = globalThis.process;
   try {
     const { HOLDFAST_OWNER, OTEL_SERVICE_NAME } = node.env;
     if (HOLDFAST_OWNER) return HOLDFAST_OWNER;

@@ -376,11 +376,11 @@ describe.each<Partial<OpWords>>([{}, { mode: 'semaphore', limit: 1 }])('a silent
 
 describe('more grants than fit into an entry', () => {
   it('are postponed: a thousand waiters are all granted, over several entries', () => {
-    // Use the largest numbers, because they take the most bytes.
-    rig.slot.counter = Number.MAX_SAFE_INTEGER - 5_000;
     take('h');
     const waiters = LIMITS.waitersMax;
     for (let i = 1; i <= waiters; i++) wait(i, { mode: 'shared' });
+    // The distance from a waiter's number to that of its grant then takes the most bytes.
+    rig.slot.counter = Number.MAX_SAFE_INTEGER - 5_000;
     const small = new EffectWriter(EFFECT_BYTES_MAX + 10 * SHORT_EFFECT_BYTES_MAX, 0);
     const { slot, observer, now } = rig;
     apply(slot, opOf({ kind: 'release', name: 'n', token: token('h') }), now, small, new Outcome(), observer);

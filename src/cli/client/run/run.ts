@@ -69,7 +69,7 @@ interface Outcome {
 export async function run(name: string, words: readonly string[], flags: RunFlags): Promise<never> {
   const inheritance = readInheritance(words);
   const session = findProcess(process.pid)?.session;
-  const owner = ownerInNode(process, basename(words[0]));
+  const owner = ownerInNode(basename(words[0]));
   const notices = new Notices(flags.json);
   const { say } = notices;
   const client = openClient(flags, say);

@@ -20,7 +20,8 @@ beforeEach(async () => {
 afterEach(async () => {
   terminateClients();
   await until(() => rig.front.connections.open === 0);
-  expect(rig.logged).toEqual([]);
+  // Several tests have listings shed, which is logged if a sweep comes before the test ends.
+  expect(rig.logged.filter((message) => !message.startsWith('overloaded: shedding'))).toEqual([]);
   rig.stop();
 });
 
