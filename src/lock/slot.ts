@@ -106,8 +106,6 @@ export class Slot extends ClaimTable {
   hasOldTimes = false;
   /** The numbers that the counter has jumped over since `servedFrom`. */
   skipped = 0;
-  /** Set while a worker serves the slot. Effects that the previous release can't read need a final upgrade. */
-  upgrade: { readonly isFinal: boolean } | undefined = undefined;
   /** Claims and waiters up to this number may be older than their rows say. */
   untimedUpTo = 0;
   /** Most slots have none. */

@@ -190,7 +190,7 @@ export const ALERTS: Readonly<Record<string, Alert>> = {
     ];
   }),
   HoldfastLongWait: warning(({ processes }) => {
-    const longestMs = Math.max(0, ...processes.map(({ oldestWaitMs = 0 }) => oldestWaitMs));
+    const longestMs = Math.max(0, ...processes.map(({ oldestWaitMs }) => oldestWaitMs));
     return [
       longestMs > THRESHOLDS.longWaitMs &&
         `A client has waited ${duration(longestMs)} for a lock. The Locks page shows who blocks it.`,

@@ -30,8 +30,8 @@ export interface Activity {
   /** Current claims and waiters in the slots that this process owns. */
   readonly held: number;
   readonly waiters: number;
-  /** The longest of their waits, without standbys. The previous release doesn't report it. */
-  readonly oldestWaitMs?: number;
+  /** The longest of their waits, without standbys. */
+  readonly oldestWaitMs: number;
   /** Like `durations.counts`, for the ops that never wait for a lock. */
   readonly latencies: readonly number[];
   /** Responses to acquires, and how many of these acquires found their lock held. */

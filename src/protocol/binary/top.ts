@@ -36,6 +36,6 @@ export interface TopResponse {
   /** The last minute in which the worker took a slot, whose earlier counts may be gone. 0.13.0 doesn't say. */
   readonly tookSlotIn?: number;
   readonly locks: readonly TopLock[];
-  /** The slots that the response covers. The previous release doesn't say. */
-  readonly slots?: readonly number[];
+  /** The slots that the response covers. */
+  readonly slots: readonly number[];
 }

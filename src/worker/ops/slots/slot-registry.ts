@@ -21,7 +21,7 @@ export interface RegisteredShard
   isArriving(slot: number): boolean;
 }
 
-type Host = WorkerWith<'slots' | 'clock' | 'counters' | 'emit' | 'requestTimeoutMs' | 'upgrade'>;
+type Host = WorkerWith<'slots' | 'clock' | 'counters' | 'emit' | 'requestTimeoutMs'>;
 
 export class SlotRegistry {
   readonly served: ServedSlots;
@@ -94,7 +94,6 @@ export class SlotRegistry {
       this.served.add(owned, shard.index, announcement);
       slot.servedFrom = slot.counter;
       slot.skipped = 0;
-      slot.upgrade = this.dependencies.upgrade;
       slot.awaitFloor(this.tokenFloor);
       slot.arena.deadlines = this.sessions.deadlines;
       this.expiry.add(owned, shard);
