@@ -41,9 +41,17 @@ it.skipIf(etcdMissing || releaseMissing)(
     await holdfastOf(program, ['shards', 'backup', 'saved', ...settings], folder);
     let lost = await acquireAll(server, 'lost');
 
-    const restore = ['shards', 'restore', 'saved', ...settings, '--longest-ttl', '1s'];
+    const restore = [
+      'shards',
+      'restore',
+      'saved',
+      ...settings,
+      '--longest-ttl',
+      '1s',
+      '--accept-two-holders',
+    ];
     const byThisVersion = async () =>
-      expect(await holdfast([...restore, '--accept-two-holders'], folder)).toMatchObject({
+      expect(await holdfast(restore, folder)).toMatchObject({
         code: 0,
         stderr: '',
       });

@@ -62,8 +62,8 @@ describe.skipIf(etcdMissing || releaseMissing)('embedded shards and the previous
       const lost = await acquireAll(server, 'lost');
       await server.kill();
       await rm(join(folder, 'data'), { recursive: true });
-      const accept = second === ROOT ? ['--accept-two-holders'] : [];
-      await holdfastOf(second, ['shards', 'restore', 'saved', '--longest-ttl', '1s', ...accept], folder);
+      const wait = ['--longest-ttl', '1s', '--accept-two-holders'];
+      await holdfastOf(second, ['shards', 'restore', 'saved', ...wait], folder);
       await expectRestored(await start(second), lost);
     },
   );

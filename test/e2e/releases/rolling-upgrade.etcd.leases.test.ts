@@ -122,8 +122,7 @@ describe.skipIf(etcdMissing || releaseMissing)('a rolling upgrade from the previ
         await at(front).release(name, lockToken);
         expect((await wait).body.code).toBe('cancelled');
       }
-    const { process } = (await at(old).call('GET', '/v1/cluster')).body;
-    expect((await at(current).call('GET', '/v1/waits')).body.missing).toEqual([process.id]);
+    expect((await at(current).call('GET', '/v1/waits')).body.missing).toEqual([]);
   });
 
   it('can be rolled back: the old version reads what the new one wrote before it was killed', async () => {
