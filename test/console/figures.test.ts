@@ -18,6 +18,7 @@ const BEFORE: ProcessActivity = {
   earlier: {},
   held: 1,
   waiters: 0,
+  oldestWaitMs: 0,
   ...{
     slots: 10,
     standby: 'auto',
