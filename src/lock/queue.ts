@@ -55,12 +55,12 @@ function buildIndex(slot: Slot, contendedLock: ContendedLock): void {
   contendedLock.queueIndex = new QueueIndex(contendedLock.waiters, (row) => standingOf(slot, row));
 }
 
-/** Nearly every queue begins with a waiter that nobody passes. It then needs no index, however long it is. */
-function indexForPassing(slot: Slot, contendedLock: ContendedLock): QueueIndex | undefined {
-  const { waiters, queueIndex } = contendedLock;
-  if (queueIndex !== undefined || waiters.size <= WALKED_WAITERS_MAX) return queueIndex;
-  const [first] = waiters;
-  return standingOf(slot, first).isBlocking ? undefined : indexOf(slot, contendedLock);
+/**
+ * Call this before passing a waiter. Returns true if the queue has got its index, with which the search starts again.
+ * Nearly every queue begins with a waiter that nobody passes. It then needs no index, however long it is.
+ */
+function indexBeforePassing(slot: Slot, contendedLock: ContendedLock): boolean {
+  return contendedLock.queueIndex === undefined && indexOf(slot, contendedLock) !== undefined;
 }
 
 /**
@@ -73,14 +73,16 @@ export function isGrantable(slot: Slot, row: number, op: Op): boolean {
   const contendedLock = claims.isContended(row) ? extras.contendedLocks.get(row)! : undefined;
   if (contendedLock === undefined) return canShare(claims.mode(row), claims.permits(row), op);
   if (contendedLock.delay !== 0) return false;
-  const index = indexForPassing(slot, contendedLock);
+  const index = contendedLock.queueIndex;
   let reserved = index?.allReserved ?? 0;
   if (reserved > 0 && op.mode === Mode.exclusive) return false;
   for (const waiter of index?.blockingWaiters() ?? contendedLock.waiters) {
-    if (extras.silent.has(waiter)) continue;
-    if (op.mode === Mode.exclusive || extras.attached.has(waiter) || claims.mode(waiter) === Mode.exclusive)
-      return false;
-    reserved += claims.permits(waiter);
+    if (!extras.silent.has(waiter)) {
+      if (op.mode === Mode.exclusive || extras.attached.has(waiter) || claims.mode(waiter) === Mode.exclusive)
+        return false;
+      reserved += claims.permits(waiter);
+    }
+    if (indexBeforePassing(slot, contendedLock)) return isGrantable(slot, row, op);
   }
   if (op.mode === Mode.semaphore) return contendedLock.heldPermits + reserved + permitsOf(op) <= op.limit;
   return (
@@ -127,7 +129,7 @@ export function grantWaiting(decision: Decision, contendedLock: ContendedLock, r
     else finishDelay(decision, contendedLock.delay);
   }
   // The index skips the waiters that may be passed. If one of them has expired, its timer removes it.
-  const index = indexForPassing(slot, contendedLock);
+  const index = contendedLock.queueIndex;
   let reserved = 0;
   for (const row of index?.blockingWaiters() ?? contendedLock.waiters) {
     if (effects.bytesLeft() < reserve + SHORT_EFFECT_BYTES_MAX + JOB_EFFECT_BYTES_MAX) {
@@ -143,11 +145,16 @@ export function grantWaiting(decision: Decision, contendedLock: ContendedLock, r
       closeWithClaims(decision, stub, EndReason.expired);
       continue;
     }
-    if (silent.has(row)) continue;
-    const verdict = checkWaiter(slot, contendedLock, row, index?.reservedBefore(row) ?? reserved);
-    if (verdict === BLOCKED) return;
-    if (verdict === GRANTED) grant(decision, row);
-    else reserved += claims.permits(row);
+    if (!silent.has(row)) {
+      const verdict = checkWaiter(slot, contendedLock, row, index?.reservedBefore(row) ?? reserved);
+      if (verdict === BLOCKED) return;
+      if (verdict === GRANTED) {
+        grant(decision, row);
+        continue;
+      }
+      reserved += claims.permits(row);
+    }
+    if (indexBeforePassing(slot, contendedLock)) return grantWaiting(decision, contendedLock, reserve);
   }
 }
 

@@ -5,7 +5,7 @@ export const WAIT_MUTATIONS: readonly Mutation[] = [
   {
     name: 'an acquire without a wait overtakes waiters',
     file: 'src/lock/queue.ts',
-    find: '    if (op.mode === Mode.exclusive || extras.attached.has(waiter) || claims.mode(waiter) === Mode.exclusive)\n      return false;',
+    find: '    if (op.mode === Mode.exclusive || extras.attached.has(waiter) || claims.mode(waiter) === Mode.exclusive)\n        return false;',
     replace: '    if (waiter === 0) return extras.attached.has(waiter);',
     profile: 'waits',
     seeds: 20,
@@ -45,8 +45,8 @@ export const WAIT_MUTATIONS: readonly Mutation[] = [
   {
     name: 'no permit is reserved for a detached waiter of a semaphore',
     file: 'src/lock/queue.ts',
-    find: '    else reserved += claims.permits(row);',
-    replace: '    else void reserved;',
+    find: '      reserved += claims.permits(row);',
+    replace: '      void reserved;',
     profile: 'waits',
     seeds: 100,
   },
