@@ -54,9 +54,9 @@ const EXAMPLES = [
 const matching = (pattern: RegExp): string[] => EXAMPLES.filter((example) => pattern.test(example));
 const LOCKING = matching(/holdfast (run|acquire) /);
 const WITH_TOKEN = matching(/^holdfast (renew|release|verify)\b/);
-const READING = matching(/^holdfast (get|blocked|ls|top|watch|wait|force-release)\b/);
-/** These examples acquire no lock. The tests of jobs, shards and completion run them against a server. */
-const OTHERS = matching(/holdfast (jobs|shards|completion) /);
+const READING = matching(/^holdfast (get|blocked|ls|top|watch|wait|status|force-release)\b/);
+/** These examples acquire no lock. The tests of these commands run them against a server. */
+const OTHERS = matching(/holdfast (jobs|shards|completion|cancel-wait) /);
 
 let count = 0;
 
