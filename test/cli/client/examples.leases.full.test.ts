@@ -149,7 +149,7 @@ describe('the shell examples', () => {
     for (const command of withSubcommands(program)) {
       if (command.commands.length === 0) command.action(() => void calls++);
     }
-    program.parse(/holdfast ([^|)]*)/.exec(example)![1].trim().split(' '), { from: 'user' });
+    program.parse(/holdfast ([^|)]*)/.exec(example)![1].match(/"[^"]*"|\S+/g)!, { from: 'user' });
     expect(calls).toBe(1);
   });
 });
