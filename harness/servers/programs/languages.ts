@@ -6,7 +6,7 @@ import { installed } from '../../../src/cli/dev/programs/sources.ts';
 import { requirementOf } from './pinned.ts';
 import { cachedInPlace, goTool } from './sources.ts';
 
-const PYTHON_TOOLS = ['websockets', 'hatchling', 'mypy', 'pytest', 'ruff'];
+const PYTHON_TOOLS = ['websockets', 'hatchling', 'mypy', 'opentelemetry-sdk', 'pytest', 'ruff'];
 /** The programs in which the Python client is tested. */
 export const PYTHON_HOSTS = [
   'websockets',
