@@ -1,5 +1,6 @@
 /** The process of one flood, which must not delay the healthy clients. It reports its outcomes when it is done. */
 import { once } from 'node:events';
+import { stringify } from 'node:querystring';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createSecureContext } from 'node:tls';
 import { Client } from 'undici';
@@ -31,6 +32,8 @@ const SINGLE_ROUTES: Readonly<Record<string, Route>> = {
   verify: ROUTES.verifyLock,
   downgrade: ROUTES.downgradeLock,
   adopt: ROUTES.adoptLock,
+  list: ROUTES.listLocks,
+  'wait.cancel': ROUTES.cancelWait,
   'job.get': ROUTES.getJob,
   'job.reset': ROUTES.resetFiring,
   'job.skip': ROUTES.skipFiring,
@@ -79,9 +82,10 @@ function requestOf(calls: readonly Call[]): {
   const { op, name, reason, ...fields } = calls[0][0];
   const { lockToken = '', sessionId = '', ...others } = fields;
   const { method, path: pattern } = SINGLE_ROUTES[op];
-  const path =
-    pattern.replace('{name}', name ?? '') + (reason === undefined ? '' : `?force=true&reason=${reason}`);
+  if (op === 'list') return { method, path: `${pattern}?${stringify(fields)}` };
+  const path = pattern.replace('{name}', name ?? '') + (op === 'force' ? `?force=true&reason=${reason}` : '');
   const bodyOf = (some: object) => Object.keys(some).length > 0 && { body: JSON.stringify(some) };
+  if (op === 'wait.cancel') return { method, path, ...bodyOf({ ...fields, reason }) };
   if (needsLockToken(kindOf({ op })))
     return { method, path, headers: { ...headers, 'holdfast-lock-token': lockToken }, ...bodyOf(others) };
   if (name === undefined && op !== 'session.open')

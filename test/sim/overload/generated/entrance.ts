@@ -6,6 +6,8 @@ import { TokenBucket } from '../../../../src/api/identity/token-bucket.ts';
 import { Failures } from '../../../../src/api/transports/failures.ts';
 import type { Exchange } from '../../../../src/api/transports/http/exchange.ts';
 import { submitBatch } from '../../../../src/api/transports/http/handlers/batch.ts';
+import { cancelWaitHandler } from '../../../../src/api/transports/http/handlers/cancel-wait.ts';
+import { submitListing } from '../../../../src/api/transports/http/handlers/listing.ts';
 import { type HttpContext, OneRequest, submitOne } from '../../../../src/api/transports/http/handlers/ops.ts';
 import { SendResult, type WebSocket } from '../../../../src/api/transports/listeners/listener.ts';
 import { BinarySocket } from '../../../../src/api/transports/sockets/binary-socket.ts';
@@ -15,6 +17,7 @@ import type { SocketContext } from '../../../../src/api/transports/sockets/socke
 import { Backlog, SocketWriter } from '../../../../src/api/transports/sockets/socket-writer.ts';
 import type { FrontCore } from '../../../../src/api/wiring/front-core.ts';
 import type { Rate } from '../../../../src/platform/config/access/allowances.ts';
+import { LIMITS } from '../../../../src/platform/limits.ts';
 import { needsLockToken } from '../../../../src/protocol/field-checks.ts';
 import type { Fields } from '../../../../src/protocol/json/fields.ts';
 import { KeyedTokens } from '../../../../src/protocol/keyed-token.ts';
@@ -34,6 +37,7 @@ const NO_ADDRESS = new Uint8Array(0);
 
 export class Entrance {
   private readonly context: SocketContext & HttpContext;
+  private readonly cancelWait: ReturnType<typeof cancelWaitHandler>;
   private ports = 0;
 
   constructor(core: FrontCore) {
@@ -63,6 +67,7 @@ export class Entrance {
       keyedTokens: new KeyedTokens(new Uint8Array(32)),
       failures: new Failures(log),
     };
+    this.cancelWait = cancelWaitHandler(this.context);
   }
 
   connect({ transport, principal, address, rate }: Caller, onClose: () => void): Wire {
@@ -103,8 +108,20 @@ export class Entrance {
         submitBatch(this.context, exchangeOf(identity, remoteEnd, items), body);
       }
       for (const call of calls.filter((one) => !isBatched(one)))
-        submitOne(this.context, exchangeOf(identity, remoteEnd, [call]), ...partsOf(call[0]));
+        this.submitAlone(exchangeOf(identity, remoteEnd, [call]), call[0]);
     };
+  }
+
+  private submitAlone(exchange: Exchange, request: Request): void {
+    const { context } = this;
+    const { op, name, ...fields } = request;
+    if (op === 'list') {
+      const query = { limit: LIMITS.listLimitDefault, ...fields };
+      context.gate.listings.submit(exchange, () => submitListing(context, exchange, 'locks', query));
+    } else if (op === 'wait.cancel') {
+      exchange.readBody = (_, take) => take(fields);
+      this.cancelWait(exchange, name!);
+    } else submitOne(context, exchange, ...partsOf(request));
   }
 }
 
@@ -122,9 +139,13 @@ function partsOf({ op, name, reason, ...fields }: Request): [OneRequest, Fields]
 }
 
 function exchangeOf(identity: Identity, remoteEnd: Exchange['remoteEnd'], calls: readonly Call[]): Exchange {
-  const respond = (outcome: string): void => calls.forEach(([, onResponse]) => onResponse(outcome));
+  const end = (outcomeOf: (i: number) => string): void => {
+    calls.forEach(([, onResponse], i) => onResponse(outcomeOf(i)));
+    exchange.onOver?.(undefined);
+  };
+  const respond = (outcome: string): void => end(() => outcome);
   const exchange: Partial<Exchange> = {
-    ...{ identity, remoteEnd, recordedAddress: NO_ADDRESS, path: '', problems: [], waiting: true },
+    ...{ identity, remoteEnd, recordedAddress: NO_ADDRESS, path: '', query: '', problems: [], waiting: true },
     guard: (step) => step(),
     fieldsOf: (body) => JSON.parse(body.toString()) as Fields,
     failed: () => '',
@@ -137,7 +158,7 @@ function exchangeOf(identity: Identity, remoteEnd: Exchange['remoteEnd'], calls:
     encodedJson: () => respond('ok'),
     json(_status, body) {
       const { results } = JSON.parse(body) as { results?: { code?: string }[] };
-      calls.forEach(([, onResponse], i) => onResponse(results?.[i].code ?? 'ok'));
+      end((i) => results?.[i].code ?? 'ok');
     },
   };
   return exchange as Exchange;

@@ -12,6 +12,8 @@ const MANY_LOCKS = 100_000;
 const SESSIONS = 100;
 /** In a flood of mostly unknown locks, one in this many requests finds its claim. */
 const HIT_EVERY = 7;
+/** Odd, so that each of them both waits and is cancelled. */
+const QUEUE_OWNERS = 101;
 
 interface Connection {
   readonly wire: Wire;
@@ -94,6 +96,12 @@ export class Flood {
       case 'wait and cancel':
         if (op === 'wait and cancel' && i % 2 === 1) return { op: 'cancel' };
         return { op: 'acquire', name: `${this.prefix}-${i % LOCKS_MAX}`, lockToken, ttlMs, waitMs: 100 };
+      case 'wait and cancel as an admin':
+        return this.onQueue(i, lockToken);
+      case 'list':
+        return { op, limit: LIMITS.listLimitMax };
+      case 'list by an owner without locks':
+        return { op: 'list', owner: name };
       case 'adopt permits of one semaphore':
         return this.onSemaphore(i);
       case 'renew':
@@ -151,6 +159,13 @@ export class Flood {
     if (round % rounds > locks) return { op: 'session.end', sessionId };
     const name = `${this.prefix}-${i}`;
     return { op: 'acquire', name, lockToken: tokenOf(name), sessionId };
+  }
+
+  /** Keeps the queue of one lock as long as its connections allow, and cancels a part of it at a time. */
+  private onQueue(i: number, lockToken: string): Request {
+    const [name, owner] = [this.prefix, `owner${i % QUEUE_OWNERS}`];
+    if (i % 2 === 1) return { op: 'wait.cancel', name, owner, reason: 'flood' };
+    return { op: 'acquire', name, lockToken, owner, ttlMs: 60_000, waitMs: 500 };
   }
 
   /** Takes all permits of the largest semaphore, and passes each on again and again. */

@@ -10,10 +10,8 @@ import { drawFlood, type FloodTransport, OPS_OF } from './kinds.ts';
 import { World } from './scenario.ts';
 import type { Request } from './wire.ts';
 
-/** Only the server sends these. Their routes wait like expensive reads, which have tests of their own. */
+/** Only the server sends these. */
 const NOT_FLOODED: readonly Kind[] = [
-  Kind.list,
-  Kind.cancelWait,
   Kind.sessionJoin,
   Kind.sessionActivate,
   Kind.stubRenew,

@@ -12,9 +12,18 @@ const ON_SOCKETS = [...SOCKET_OPS.keys(), 'ping', 'cancel'];
 /** The ops that each transport has, by their names in the JSON protocol or else in the metrics. */
 export const OPS_OF: Readonly<Record<FloodTransport, readonly string[]>> = {
   binary: ON_SOCKETS.filter((op) => op !== 'unwatch'),
-  json: ON_SOCKETS,
+  json: [...ON_SOCKETS, 'list'],
   http: [...JSON_OPS.keys()],
-  single: [...JSON_OPS.keys(), 'session.get', 'force', 'job.get', 'job.reset', 'job.skip'],
+  single: [
+    ...JSON_OPS.keys(),
+    'session.get',
+    'force',
+    'job.get',
+    'job.reset',
+    'job.skip',
+    'list',
+    'wait.cancel',
+  ],
 };
 
 /** An application that does nothing wrong. */
@@ -40,7 +49,10 @@ const FLOODS = {
   permit: 'acquire',
   wait: 'acquire',
   'wait and cancel': 'cancel',
+  'wait and cancel as an admin': 'wait.cancel',
   get: 'get',
+  list: 'list',
+  'list by an owner without locks': 'list',
   verify: 'verify',
   watch: 'watch',
   'watch and unwatch': 'unwatch',

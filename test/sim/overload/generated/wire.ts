@@ -23,6 +23,7 @@ export interface Request {
   readonly mode?: 'semaphore';
   readonly limit?: number;
   readonly reason?: string;
+  readonly owner?: string;
   /** Of a firing. */
   readonly key?: string;
   readonly keepMs?: number;
