@@ -35,7 +35,7 @@ function cases(): string[] {
     [
       `- **${whole(held.held)} held locks**, which are not being renewed, use ${digits(held.bytes / 1e9)} GB, and ${digits(held.etcdBytes / 1e9)} GB in two etcd shards. ` +
         `Beside them, \`steady\` completes ${count(held.achieved)} ops/s at ${latency(held)}. ` +
-        `Loading all without a standby takes ${digits(held.allMs / 1_000)} s. ${source(held)}`,
+        `Loading all without a standby copy takes ${digits(held.allMs / 1_000)} s. ${source(held)}`,
       `- **Three simulated regions**, with round trips of ${roundTrips} ms. ${source(regions)}`,
       ...regions.figures.map(({ what, value }) => `  - ${what}: ${count(value)} ms`),
     ].join('\n'),

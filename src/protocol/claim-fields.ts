@@ -72,7 +72,7 @@ export const waitedLock = z.object({
     .describe(`The oldest holders, at most ${LIMITS.waitersShownMax}`),
   holderCount: z.int().min(0).describe('All holders, including those whose grant is still being stored'),
   waiters: z.array(waiter).describe(`In the order of the queue, at most ${LIMITS.waitersShownMax}`),
-  queueLength: z.int().min(0).describe('All waiters, including standbys'),
+  queueLength: z.int().min(0).describe('All waiters, including standby waiters'),
   delayEndsInMs: durationMs.optional().describe('The remaining lock delay'),
 });
 /** A claim that a verify has found to be current. */

@@ -41,7 +41,7 @@ export function Blocked({ mayCancel }: { readonly mayCancel: boolean }) {
           checked={withStandbys}
           onChange={(event) => setWithStandbys(event.currentTarget.checked)}
         />{' '}
-        Show the standbys of elections and jobs
+        Show the standby waiters of elections and jobs
       </label>
       {cancelled && (
         <CancelWaitDialog

@@ -291,7 +291,7 @@ export class Metrics {
     );
     this.addGauge(
       'holdfast_oldest_wait_seconds',
-      'The longest wait now, in the slots this process owns. Standbys do not count.',
+      'The longest wait now, in the slots this process owns. Standby waiters do not count.',
       () => oldestWaitMsOf(this.workers) / 1_000,
     );
     this.addGauge(
