@@ -1,0 +1,3 @@
+export const VERSION: string;
+export function copyServerFiles(folder: string): void;
+export function writeTarball(folder: string, file: string): Promise<void>;
