@@ -101,7 +101,7 @@ test("the README's commands work with the newest npm", async () => {
   expect((await run('git', ['status', '--porcelain'], { cwd })).stdout).toBe('');
   await npm('ci', '--omit=dev', '--prefer-offline');
 
-  // As in docs/operating/deploy.md.
+  // Machines without the archive install it in this way.
   const unpacked = join(folder.path, `server-${version}`);
   await mkdir(unpacked);
   await run('tar', ['xzf', `holdfast-${VERSION}.tgz`, '-C', unpacked, '--strip-components', '1'], { cwd });

@@ -11,6 +11,8 @@ import { provideVirtualEnvironment } from '../../harness/servers/programs/langua
 import { provideTool } from '../../harness/servers/programs/table.ts';
 import { Records } from '../ci/records.ts';
 import { STAGES } from '../ci/stages.ts';
+import { packArchive } from '../program/archive.ts';
+import { packProgramWheel } from '../program/wheel.ts';
 import {
   checksumsOf,
   FILES,
@@ -22,7 +24,16 @@ import {
   VERSION,
 } from './pack.ts';
 import { run } from './run.ts';
-import { installServer, verifyBuild, verifyChart, verifyJars, verifyNpm, verifyWheel } from './verify.ts';
+import {
+  installServer,
+  verifyBuild,
+  verifyChart,
+  verifyJars,
+  verifyNpm,
+  verifyProgram,
+  verifyProgramWheel,
+  verifyWheel,
+} from './verify.ts';
 
 const options = program
   .name('npm run release')
@@ -78,12 +89,16 @@ try {
   await provideJdk();
   await run(ROOT, process.execPath, 'tools/build.js');
 
+  const archive = await packArchive(step('packing the program'), out);
+  await packProgramWheel(step('packing the program as a wheel'), archive, out);
   await packServer(step('packing the server'), out);
   await packClient(step('packing the client'), out);
   await packWheel(step('packing the wheel'), out, python);
   await packJars(step('packing the jars'), out);
   await packChart(step('packing the chart'), out, helm);
 
+  await verifyProgram(step('trying the program'), out);
+  await verifyProgramWheel(step('trying the program as a wheel'), out, python);
   const server = await installServer(step('trying the server'), out);
   const { url } = server;
   const commit = await verifyBuild(url);

@@ -4,11 +4,16 @@ import { cpSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { ROOT } from '../../harness/servers/holdfast.ts';
 import { copyJavaSources } from '../../harness/servers/programs/java.ts';
+import { ARCHIVE } from '../program/archive.ts';
+import { PROGRAM_WHEEL } from '../program/wheel.ts';
+import { VERSION } from '../server-files.js';
 import { maven, run } from './run.ts';
 
-export const VERSION: string = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')).version;
+export { VERSION };
 
 export const FILES = {
+  program: ARCHIVE,
+  programWheel: PROGRAM_WHEEL,
   server: `holdfast-${VERSION}.tgz`,
   client: `holdfast-client-${VERSION}.tgz`,
   wheel: `holdfast-${VERSION}-py3-none-any.whl`,

@@ -1,8 +1,11 @@
 /** Installs the files in `out` as users do, each in an empty folder, and takes a lock with them. */
 import { deepStrictEqual, match, ok } from 'node:assert';
+import { spawn } from 'node:child_process';
 import { cpSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { type HoldfastServer, ROOT, startHoldfast } from '../../harness/servers/holdfast.ts';
+import { HoldfastServer, ROOT, startHoldfast } from '../../harness/servers/holdfast.ts';
+import { killAtExit } from '../../src/cli/dev/servers/children.ts';
+import { freePorts } from '../../src/cli/dev/servers/ports.ts';
 import { FILES, JARS, VERSION } from './pack.ts';
 import { maven, run } from './run.ts';
 
@@ -10,7 +13,34 @@ const NPM_FLAGS = ['--prefer-offline', '--no-audit', '--no-fund'];
 /** Each program prints the fencing token of its lock. */
 const TOKEN = /^[1-9]\d*$/;
 
-/** Follows docs/operating/upgrading.md. */
+/** Follows docs/operating/deploy.md. */
+export async function verifyProgram(folder: string, out: string): Promise<void> {
+  await run(folder, 'tar', '-xzf', join(out, FILES.program), '--strip-components', '1');
+  await serveAndRun(folder);
+}
+
+export async function verifyProgramWheel(folder: string, out: string, python: string): Promise<void> {
+  await run(folder, python, '-m', 'venv', '.');
+  await run(folder, 'bin/python', '-m', 'pip', 'install', '--no-index', join(out, FILES.programWheel));
+  await serveAndRun(folder);
+}
+
+/** Only `bin/` is on the PATH, so the program finds no other Node. */
+async function serveAndRun(folder: string): Promise<void> {
+  const [port] = await freePorts(1);
+  const env = { PATH: join(folder, 'bin') };
+  const child = spawn('holdfast', ['serve', '--front=uws', `--port=${port}`], { cwd: folder, env });
+  killAtExit(child);
+  const server = new HoldfastServer(child, port);
+  await server.listening();
+  await server.serving();
+  await verifyBuild(server.url);
+  const command = ['run', '--url', server.url, 'program', '--', 'printenv', 'HOLDFAST_FENCING_TOKEN'];
+  match(await run(folder, 'bin/holdfast', ...command), TOKEN);
+  deepStrictEqual(await server.stop(), { code: 0, signal: null });
+}
+
+/** Installs the npm tarball with its lockfile, as on machines that don't use the archive. */
 export async function installServer(folder: string, out: string): Promise<HoldfastServer> {
   await run(folder, 'tar', '-xzf', join(out, FILES.server), '--strip-components', '1');
   await run(folder, 'npm', 'ci', '--omit=dev', ...NPM_FLAGS);

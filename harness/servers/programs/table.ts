@@ -142,6 +142,11 @@ const TOOLS = {
     minVersion: '1.20',
     sources: [installed('nginx', '/usr/sbin/nginx'), debian('nginx', 'usr/sbin/nginx')],
   },
+  patchelf: {
+    title: 'patchelf',
+    probe: runs,
+    sources: [installed('patchelf'), debian('patchelf', 'usr/bin/patchelf')],
+  },
   pgbouncer: {
     title: 'PgBouncer',
     probe: runs,

@@ -8,7 +8,7 @@ import { provide } from '../../../../src/cli/dev/programs/provisioner.ts';
 import { cached, goBuild } from '../../../../src/cli/dev/programs/sources.ts';
 import { PROGRAMS } from '../../../../src/cli/dev/programs/table.ts';
 import { condaForge } from '../../../../harness/servers/programs/sources.ts';
-import { npmFolder, provideDebian, provideNodeOfImage } from '../image/buildah.ts';
+import { npmFolder, provideDebianOfImage, provideNodeOfImage } from '../image/buildah.ts';
 
 export const SCRIPTS = join(import.meta.dirname, 'scripts');
 
@@ -54,7 +54,7 @@ export async function provideSystem(): Promise<string> {
   if (!(await works('bash', ['-c', 'type qemu-system-x86_64 qemu-img mke2fs ssh socat buildah'])))
     await aptInstall('qemu-system-x86', 'qemu-utils', 'e2fsprogs', 'openssh-client', 'socat', 'buildah');
   const script = join(SCRIPTS, 'build-system.sh');
-  const debian = await provideDebian();
+  const debian = await provideDebianOfImage();
   const node = [await provideNodeOfImage(), await npmFolder()];
   return cachedFor('guest-system', [debian, ...node, readFileSync(script, 'utf8')], async (folder) => {
     await mustRun('cp', ['--archive', debian, 'tree'], folder);

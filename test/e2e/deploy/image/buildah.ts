@@ -7,9 +7,8 @@ import { readFileSync, realpathSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { cacheFolder, mustRun, printToStderr, works } from '../../../../src/cli/dev/programs/provide.ts';
-import { provide } from '../../../../src/cli/dev/programs/provisioner.ts';
 import { aptInstall } from '../../../../harness/servers/programs/apt.ts';
-import { cached } from '../../../../src/cli/dev/programs/sources.ts';
+import { provideDebian } from '../../../../harness/servers/programs/debian.ts';
 import { ROOT } from '../../../../harness/servers/holdfast.ts';
 import { provideNode } from '../../../../harness/servers/programs/node.ts';
 
@@ -54,12 +53,7 @@ export async function provideBaseImages(): Promise<string[]> {
   return ['--volume', `${await outputOf('npm', 'config', 'get', 'cache')}:/npm-cache`];
 }
 
-/** Returns a folder with a minimal system of the image's Debian release. */
-export async function provideDebian(): Promise<string> {
-  const source = cached(`debian-${DEBIAN_SUITE}`, 'running debootstrap', debootstrap);
-  return (await provide({ title: `Debian ${DEBIAN_SUITE}`, sources: [source] })).path;
-}
-
+export const provideDebianOfImage = (): Promise<string> => provideDebian(DEBIAN_SUITE);
 export const provideNodeOfImage = (): Promise<string> => provideNode(Number(NODE_MAJOR));
 
 export async function npmFolder(): Promise<string> {
@@ -67,7 +61,7 @@ export async function npmFolder(): Promise<string> {
 }
 
 async function makeStandIns(): Promise<void> {
-  const debian = await provideDebian();
+  const debian = await provideDebianOfImage();
   const base = await buildah('from', 'scratch');
   await buildah('add', base, debian, '/');
   await buildah('config', '--env', 'PATH=/usr/local/bin:/usr/sbin:/usr/bin', base);
@@ -87,14 +81,6 @@ async function makeStandIns(): Promise<void> {
   ];
   await buildah('config', ...settings.map((setting) => `--env=npm_config_${setting}`), node);
   await buildah('commit', '--rm', node, NODE_IMAGE);
-}
-
-async function debootstrap(work: string): Promise<string> {
-  await aptInstall('debootstrap', 'debian-archive-keyring');
-  const mirrors = await outputOf('apt-get', 'indextargets', '--format', '$(REPO_URI)', 'Label: Debian');
-  const flags = ['--variant=minbase', '--keyring=/usr/share/keyrings/debian-archive-keyring.gpg'];
-  await mustRun('debootstrap', [...flags, DEBIAN_SUITE, 'system', mirrors.split('\n')[0]], work);
-  return 'system';
 }
 
 /** Builds the Dockerfile, and returns the name of a container of the image. */
