@@ -13,6 +13,7 @@ const START_MS_MAX = 86_400_000;
 export interface SharedFlags {
   readonly url?: string;
   readonly apiKey?: string;
+  readonly ca?: string;
   readonly clusterId?: string;
   readonly prefix?: string | undefined;
   readonly processes?: number | undefined;
@@ -29,6 +30,7 @@ export function addSharedFlags(command: Command): Command {
     .option('--url <url>', 'address of the service, or several separated by commas (HOLDFAST_URL)')
     .option('--cluster-id <id>', 'send load only to this cluster (HOLDFAST_CLUSTER_ID)')
     .option('--api-key <key>', 'API key; prefer HOLDFAST_API_KEY, because other users can see flags')
+    .option('--ca <file>', "also trust this authority's certificate, in PEM (HOLDFAST_CA)")
     .option(
       '--prefix <text>',
       "start of all lock names (default: the API key's first prefix, if any)",

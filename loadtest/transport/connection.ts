@@ -9,9 +9,10 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { connect, isIP, type Socket } from 'node:net';
 import { connect as connectWithTls } from 'node:tls';
+import { causeText } from '../../src/cli/client/service.ts';
 import { BINARY, TEXT } from '../../src/protocol/masked-header.ts';
 import { openTunnel, proxyFor } from '../../src/client/transport/node/forward-proxy.ts';
-import { causeText, headersOf, rejectionText, type Server } from './target.ts';
+import { headersOf, rejectionText, type Server } from './target.ts';
 import { ROUTED_SUBPROTOCOL } from '../../src/protocol/subprotocols.ts';
 import type { LoadSettings } from '../settings.ts';
 

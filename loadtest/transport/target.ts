@@ -1,5 +1,5 @@
 /** The servers that get the load: their addresses, the API key and the cluster's id. */
-import { serversOf, type Service, type ServiceFlags } from '../../src/cli/client/service.ts';
+import { causeText, serversOf, type Service, type ServiceFlags } from '../../src/cli/client/service.ts';
 import { printable } from '../../src/cli/client/text.ts';
 
 const QUERY_MS = 10_000;
@@ -9,6 +9,8 @@ export type Server = Service;
 
 /** Reads the flags as the other commands do, except that an address may have the API key as its password. */
 export function readServers({ url, ...flags }: Omit<ServiceFlags, 'json'> & { url: string }): Server[] {
+  // The driver's other processes inherit it.
+  if (flags.ca !== undefined) process.env['HOLDFAST_CA'] = flags.ca;
   return url.split(',').flatMap((address) => {
     const parsed = URL.canParse(address) ? new URL(address) : undefined;
     if (!parsed?.password) return serversOf({ ...flags, url: address });
@@ -47,11 +49,6 @@ export async function query(server: Server, path: string): Promise<QueryResponse
     const cause = ((error as Error).cause ?? error) as Error;
     throw new Error(`no response from ${server.url}: ${causeText(cause)}`, { cause: error });
   }
-}
-
-export function causeText({ message, code = '' }: NodeJS.ErrnoException): string {
-  const isUntrusted = /SELF_SIGNED|^UNABLE_TO_/.test(code);
-  return (message || code) + (isUntrusted ? '; name its authority in NODE_EXTRA_CA_CERTS' : '');
 }
 
 /** Returns no fields if the text is not a JSON object, as with the error pages of proxies. */

@@ -59,6 +59,7 @@ export function clientCommand(
     .option('--url <url>', 'address of the service (HOLDFAST_URL; default: http://127.0.0.1:7420)')
     .option('--cluster-id <id>', 'use only addresses that lead to this cluster (HOLDFAST_CLUSTER_ID)')
     .option('--api-key <key>', 'API key; prefer HOLDFAST_API_KEY, because other users can see flags')
+    .option('--ca <file>', "also trust this authority's certificate, in PEM (HOLDFAST_CA)")
     .option('--json', 'print results and errors as JSON')
     .allowExcessArguments(false)
     .showHelpAfterError(false)

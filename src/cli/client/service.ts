@@ -6,11 +6,13 @@ import { systemHost } from '../../client/host.ts';
 import { ConfigError } from '../../platform/config/error.ts';
 import { CommandError, Exit } from '../exit.ts';
 import { printable, quoted, showDuration } from './text.ts';
+import { trustAuthority } from './trust.ts';
 
 export interface ServiceFlags {
   readonly url?: string;
   readonly clusterId?: string;
   readonly apiKey?: string;
+  readonly ca?: string;
   readonly json?: boolean;
 }
 
@@ -38,10 +40,12 @@ export function noticeLine(notice: string, asJson = false): string {
 }
 
 /**
- * Returns all addresses, for plain HTTP requests. @throws ConfigError: an address or the API key can't be
- * used
+ * Returns all addresses, for plain HTTP requests, and trusts their authority from now on.
+ *
+ * @throws ConfigError: an address, the API key or the authority's certificate can't be used
  */
 export function serversOf(flags: ServiceFlags): Service[] {
+  trustAuthority(flags.ca);
   const apiKey = apiKeyOf(flags);
   const clusterId = clusterIdOf(flags);
   return addressesOf(flags).map((url) => ({ url, apiKey, clusterId }));
@@ -156,13 +160,22 @@ export function explained(error: unknown, notAcquired: number = Exit.notAcquired
   });
 }
 
+export function withCause({ message, cause }: HoldfastError): string {
+  if (!(cause instanceof Error) || message.includes(cause.message)) return message;
+  return `${message} (${causeText(cause)})`;
+}
+
+export function causeText({ message, code = '' }: NodeJS.ErrnoException): string {
+  if (!/SELF_SIGNED|^UNABLE_TO_/.test(code)) return message || code;
+  // Node's own advice, after the semicolon, is for those who start Node themselves.
+  return `${message.split(';')[0]}; name its authority in HOLDFAST_CA`;
+}
+
 function messageOf(error: HoldfastError): string {
   if (!(error instanceof LockHeldError)) {
     if (error.code === 'not_held')
       return 'this lock token does not hold the lock; it may have expired or been released';
-    const { cause } = error;
-    const why = cause instanceof Error && !error.message.includes(cause.message) ? ` (${cause.message})` : '';
-    return printable(error.message + why);
+    return printable(withCause(error));
   }
   const { lock, holder, queueLength, delayEndsInMs } = error;
   const delay = `delayed for another ${showDuration(delayEndsInMs)} after its last holder`;

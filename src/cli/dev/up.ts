@@ -117,7 +117,9 @@ async function runUpWithProcesses(
 function printTrustHint(tls: LocalTls | undefined): void {
   if (tls === undefined) return;
   const ca = shellLine([tls.ca]);
-  say(`clients trust this service with curl --cacert ${ca}, or with NODE_EXTRA_CA_CERTS=${ca}`);
+  say(
+    `clients trust this service with curl --cacert ${ca}, commands with HOLDFAST_CA=${ca}, and Node with NODE_EXTRA_CA_CERTS=${ca}`,
+  );
 }
 
 /** Prints example commands that acquire a lock and query its history. */

@@ -4,7 +4,7 @@ import { HoldfastError } from '../../../client/errors.ts';
 import { readJson } from '../../../client/transport/reading.ts';
 import { CommandError, Exit } from '../../exit.ts';
 import { writeJson } from '../output.ts';
-import { noticeLine, serversOf, type Service, type ServiceFlags } from '../service.ts';
+import { noticeLine, serversOf, type Service, type ServiceFlags, withCause } from '../service.ts';
 import { printable, showDuration } from '../text.ts';
 import { reasonsToWait, type Reports } from './reasons.ts';
 
@@ -73,7 +73,7 @@ async function sample(servers: readonly Service[], deadline: number, needsCopies
     return { cluster, reasons: reasonsToWait({ cluster, activity, moves }, needsCopies) };
   } catch (error) {
     if (!(error instanceof HoldfastError && error.retryable)) throw error;
-    return { reasons: [`a response (${error.message})`] };
+    return { reasons: [`a response (${withCause(error)})`] };
   }
 }
 
