@@ -155,6 +155,8 @@ export interface Cluster {
   readonly pending: Pending;
   readonly upgrade: { readonly final: boolean; readonly detail?: string | undefined };
   readonly cutOff?: string | undefined;
+  /** Those that this process uses. */
+  readonly certificates: readonly { readonly name: string; readonly expiresAt: string }[];
 }
 
 // ---- /v1/activity

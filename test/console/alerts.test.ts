@@ -112,6 +112,7 @@ const CLUSTER: Cluster = {
   process: { ...SELF, role: 'owner', lanes: 1 },
   pending: { takeovers: 0, handovers: 0, copies: {}, states: {} },
   upgrade: { final: true },
+  certificates: [],
   processes: [SELF],
   lost: [],
   gateways: [],

@@ -67,6 +67,7 @@ test('problems are described in sentences, most serious first', () => {
     process: { ...process, role: 'owner', lanes: 1 },
     pending: { takeovers: 0, handovers: 0, copies: {}, states: {} },
     upgrade: { final: true },
+    certificates: [],
     processes: [process],
     lost: [],
     gateways: [],

@@ -27,6 +27,8 @@ export class ClusterView {
   space: () => readonly ResourceUse[] = () => [];
   /** Why the upgrade is not final yet. */
   upgradeDetail: () => string | undefined = () => undefined;
+  /** When each certificate in use expires, in ms since the epoch. */
+  expiries: () => readonly (readonly [name: string, ms: number])[] = () => [];
   readonly pending: PendingWork;
   private readonly identity: ProcessIdentity;
   /** The list may grow. A shard with an empty name has been removed. */
@@ -173,6 +175,7 @@ export class ClusterView {
       slots: this.routing.slots,
       shards,
       unowned: this.routing.unowned.groups,
+      certificates: this.expiries().map(([name, ms]) => ({ name, expiresAt: new Date(ms).toISOString() })),
       pending: this.pending.report(),
       upgrade: { final: this.routing.upgrade.isFinal, detail: this.upgradeDetail() },
       cutOff: this.access.cutOff?.reason,

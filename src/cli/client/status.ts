@@ -8,6 +8,8 @@ import { noticeLine, type ServiceFlags } from './service.ts';
 import { printable } from './text.ts';
 
 const TOO_OLD = 'The server is too old for holdfast status: upgrade it to 0.14.0 or later';
+/** As long as the doctor's. */
+const EXPIRY_WARNING_MS = 21 * 86_400_000;
 
 interface ProcessStatus extends Pick<ProcessName, 'address' | 'region' | 'version'> {
   readonly role: 'owner' | 'gateway';
@@ -36,7 +38,19 @@ export async function status(flags: ServiceFlags): Promise<number> {
     const notice = `the list of gateways may be incomplete: ${printable(cluster.gatewaysDetail)}`;
     process.stderr.write(noticeLine(notice, flags.json));
   }
+  for (const notice of expiryNotices(cluster, Date.now()))
+    process.stderr.write(noticeLine(printable(notice), flags.json));
   return report.problems.length === 0 ? 0 : 1;
+}
+
+/** These are no problems, because some certificates are renewed every few days. */
+function expiryNotices({ process, certificates }: Cluster, now: number): string[] {
+  return certificates
+    .filter(({ expiresAt }) => Date.parse(expiresAt) < now + EXPIRY_WARNING_MS)
+    .map(
+      ({ name, expiresAt }) =>
+        `renew the certificate "${name}" of ${process.address}, which is valid until ${expiresAt}`,
+    );
 }
 
 export function statusOf(cluster: Cluster): Status {

@@ -237,6 +237,7 @@ export const DESCRIPTIONS: Readonly<Record<RouteId, readonly string[]>> = {
     '  `address`, `version`, `region` and the time (`at`). An entry ends when its address returns, when a',
     '  new owner joins its region in its place, or after 15 minutes.',
     '- `cutOff`: why this process is cut off, if it is.',
+    '- `certificates`: the `name` and `expiresAt` of each one that this process uses.',
     '- `unowned`: why slots have had no owner for 10 s.',
     '- `upgrade`: whether the upgrade is `final`, and if not, a `detail` that says why.',
     '- `pending`: what `holdfast wait` waits for. It has the slots that await `takeovers` and',

@@ -14,6 +14,7 @@ const CLUSTER: Cluster = {
   unowned: [],
   pending: { takeovers: 0, handovers: 0, copies: {}, states: {} },
   upgrade: { final: true },
+  certificates: [],
 };
 
 test('each process has one row and one state', () => {
