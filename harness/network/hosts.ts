@@ -7,10 +7,11 @@ import { closeSync, openSync } from 'node:fs';
 import { promisify } from 'node:util';
 import { provideTool } from '../servers/programs/table.ts';
 
-const CLIENTS = 100;
+export const CLIENTS = 100;
 const ROUTER = 254;
 
 export const addressOf = (host: number): string => `10.0.0.${host}`;
+export const ipv6Of = (host: number): string => `fd00:${host}::1`;
 
 export class Hosts {
   private readonly ip: string;
@@ -58,6 +59,21 @@ export class Hosts {
     this.programs.get(host)!.push(program);
     closeSync(log);
     return program;
+  }
+
+  /** Returns the output, once the command has succeeded. */
+  async call(host: number, command: readonly string[]): Promise<string> {
+    return (await promisify(execFile)(this.ip, ['netns', 'exec', `h${host}`, ...command])).stdout;
+  }
+
+  /** Gives each host an IPv6 address besides its IPv4 address, and this process too. */
+  async addIPv6(hosts: readonly number[]): Promise<void> {
+    await this.shell("ip netns exec router sh -c 'echo 1 >/proc/sys/net/ipv6/conf/all/forwarding'");
+    for (const host of [...hosts, CLIENTS]) {
+      await this.shell(`ip -n router address add fd00:${host}::${ROUTER}/64 dev h${host} nodad
+        ip -n h${host} address add ${ipv6Of(host)}/64 dev eth0 nodad
+        ip -n h${host} -6 route add default via fd00:${host}::${ROUTER}`);
+    }
   }
 
   /** Replaces the router's nftables rules. */

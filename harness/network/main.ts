@@ -1,6 +1,8 @@
 /** The first process of a sandbox. It runs one case, and writes the result to report.json in its folder. */
 import { writeFileSync } from 'node:fs';
 import { FAULTS, LEADER, type Role } from './faults.ts';
+import { runInstallation } from './installation.ts';
+import { LIFECYCLE } from './lifecycle.ts';
 import { runFault } from './machine-fault.ts';
 import { Machines } from './machines.ts';
 import type { CaseName } from './sandbox.ts';
@@ -12,7 +14,9 @@ process.stdin.resume().once('end', () => process.exit(1));
 const [name, role] = process.argv.slice(2) as [CaseName, Role];
 
 async function runCase(): Promise<unknown> {
-  if (name === 'service-levels') return runServiceLevels(process.cwd());
+  if (name === 'service-levels') return runServiceLevels();
+  if (name === 'installation') return runInstallation();
+  if (name === 'renewal' || name === 'host-names' || name === 'replacement') return LIFECYCLE[name]();
   const machines = await Machines.start(process.cwd(), LEADER[role]);
   return name === 'vanished-waiters' ? runVanishedWaiters(machines) : runFault(machines, FAULTS[name]);
 }

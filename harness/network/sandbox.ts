@@ -12,7 +12,14 @@ import { ROOT } from '../servers/holdfast.ts';
 import { provideTool } from '../servers/programs/table.ts';
 import type { FaultName, Role } from './faults.ts';
 
-export type CaseName = FaultName | 'vanished-waiters' | 'service-levels';
+export type CaseName =
+  | FaultName
+  | 'vanished-waiters'
+  | 'service-levels'
+  | 'installation'
+  | 'renewal'
+  | 'host-names'
+  | 'replacement';
 
 const NAMESPACES = ['--net', '--pid', '--mount-proc', '--kill-child'];
 

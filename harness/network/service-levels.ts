@@ -7,15 +7,18 @@
  */
 import { type ChildProcess, execFileSync, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Outcome, readOutcome } from '../../loadtest/slo/outcome.ts';
 import { provideProgram } from '../../src/cli/dev/programs/table.ts';
-import { configureMachines, inFolder, MACHINES, START_ETCD } from '../guide.ts';
+import { MACHINES, START_ETCD, START_HOLDFAST } from '../guide.ts';
 import { PATIENT_SERVER } from '../servers/failure-timeout.ts';
 import { ROOT } from '../servers/holdfast.ts';
 import { TEST_FRONT } from '../servers/front.ts';
+import { selfSigned } from '../servers/self-signed.ts';
 import { addressOf, Hosts } from './hosts.ts';
+import { onMachine } from './machine-system.ts';
+import { DISABLE_TLS, installMachines } from './machines.ts';
 
 const ownerOf = (machine: number): number => 10 + machine;
 const BALANCER = 20;
@@ -51,11 +54,10 @@ export interface ServiceLevels extends Readonly<Record<'healthy' | 'slowEtcd' | 
 
 const shell = (script: string): string => execFileSync('bash', ['-ec', script], { encoding: 'utf8' });
 
-/** @param folder the working directory */
-export async function runServiceLevels(folder: string): Promise<ServiceLevels> {
+export async function runServiceLevels(): Promise<ServiceLevels> {
   const hosts = await Hosts.create();
   for (const host of [...MACHINES, ...MACHINES.map(ownerOf), BALANCER, ...DRIVERS]) await hosts.powerOn(host);
-  const members = await startServers(hosts, folder);
+  const members = await startServers(hosts);
   await startBalancer(hosts);
   for (const machine of MACHINES)
     shell(`./holdfast wait --url http://${addressOf(ownerOf(machine))}:7420 --timeout 2m`);
@@ -70,27 +72,27 @@ export async function runServiceLevels(folder: string): Promise<ServiceLevels> {
 }
 
 /** Returns the members of etcd. */
-async function startServers(hosts: Hosts, folder: string): Promise<ChildProcess[]> {
-  const on = inFolder(folder, addressOf);
-  await configureMachines(folder, on);
+async function startServers(hosts: Hosts): Promise<ChildProcess[]> {
+  await installMachines(hosts);
+  symlinkSync(`${ROOT}/dist/cli/main.js`, 'holdfast');
   const scope = '--namespace tenant --prefix trial/ --right lock --right read';
   process.env['HOLDFAST_API_KEY'] = shell(
     `./holdfast keys create --principal load ${scope} --file keys.yaml`,
   ).trim();
   Object.assign(process.env, PATIENT_SERVER);
   return MACHINES.map((machine) => {
-    const serve = `set -a; . /etc/holdfast/holdfast.env
-      exec '${process.execPath}' ./holdfast serve --front ${TEST_FRONT} --data /var/lib/data --keys keys.yaml --host 0.0.0.0 \\
-        --advertise ${addressOf(ownerOf(machine))}:7420`;
-    hosts.run(ownerOf(machine), ['bash', '-ec', on(machine, serve)], `holdfast-${machine}.log`);
-    return hosts.run(machine, ['bash', '-ec', on(machine, START_ETCD)], `etcd-${machine}.log`);
+    // The balancer terminates TLS.
+    const serve = `${DISABLE_TLS}
+      ${START_HOLDFAST} --front ${TEST_FRONT} --keys keys.yaml --host 0.0.0.0 --advertise ${addressOf(ownerOf(machine))}:7420`;
+    hosts.run(ownerOf(machine), onMachine(machine, serve), `holdfast-${machine}.log`);
+    return hosts.run(machine, onMachine(machine, START_ETCD), `etcd-${machine}.log`);
   });
 }
 
 async function startBalancer(hosts: Hosts): Promise<void> {
-  shell(`openssl req -x509 -newkey rsa:2048 -noenc -subj /CN=balancer -keyout front.pem.key -out front.pem \\
-    -CA ca.crt -CAkey ca.key -addext basicConstraints=CA:FALSE -addext subjectAltName=IP:${addressOf(BALANCER)}`);
-  process.env['NODE_EXTRA_CA_CERTS'] = 'ca.crt';
+  const { cert, key } = await selfSigned('balancer', { hosts: [addressOf(BALANCER)] });
+  writeFileSync('front.pem', cert + key);
+  process.env['HOLDFAST_CA'] = cert;
   const config = readFileSync(`${ROOT}/deploy/haproxy/haproxy.cfg`, 'utf8')
     .replace('bind 127.0.0.1:7420', 'bind :443 ssl crt front.pem alpn http/1.1')
     .replaceAll(

@@ -20,7 +20,7 @@ export async function runVanishedWaiters({ hosts, folder, apiKey }: Machines): P
   await hosts.powerOn(APPLICATION);
   hosts.run(
     APPLICATION,
-    [process.execPath, '--input-type=module', '-e', program],
+    ['env', 'NODE_EXTRA_CA_CERTS=prod/ca.crt', process.execPath, '--input-type=module', '-e', program],
     join(folder, 'application.log'),
   );
   await until(async () => (await client.get('order')).queueLength === WAITS);

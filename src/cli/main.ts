@@ -10,6 +10,7 @@ import { redact } from '../platform/config/redact.ts';
 import { UnsupportedSystem } from '../platform/errors.ts';
 import { VERSION } from '../platform/version.ts';
 import { addClientCommands, COMPLETION } from './client/program.ts';
+import { addCluster } from './cluster/flags.ts';
 import { CommandError, Exit, watchOutput } from './exit.ts';
 import { addMaintenance } from './maintenance/flags.ts';
 
@@ -32,6 +33,7 @@ async function build(word: string | undefined): Promise<Command> {
     .exitOverride();
   addClientCommands(program);
   addMaintenance(program.commands.find((one) => one.name() === 'shards')!);
+  addCluster(program);
   const isKnown = (): boolean =>
     word === '--version' ||
     word === '-V' ||

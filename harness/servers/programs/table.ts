@@ -39,6 +39,14 @@ func main() {
 }
 `;
 
+const ETCDCTL_MAIN = `package main
+
+import "go.etcd.io/etcd/etcdctl/v3/ctlv3"
+
+func main() { ctlv3.MustStart() }
+`;
+export const BUILT_ETCDCTL = goBuild('etcdctl', ETCD_VERSION, 'go.etcd.io/etcd/etcdctl/v3', ETCDCTL_MAIN);
+
 const NEWER_ETCD_VERSION = pinned('go.mod', 'go.etcd.io/etcd/server/v3');
 /** Whether the tests run on etcd 3.7 instead of the default version. */
 export const IS_ON_NEWER_ETCD = process.env['HOLDFAST_TEST_ETCD'] === '3.7';
@@ -82,6 +90,7 @@ const TOOLS = {
   dig: { title: 'dig', sources: [debian('bind9-dnsutils', 'usr/bin/dig')] },
   'etcd-3.6': { title: 'etcd 3.6', sources: [builtEtcd(ETCD_VERSION)] },
   'etcd-3.7': { title: 'etcd 3.7', sources: [builtEtcd(NEWER_ETCD_VERSION)] },
+  etcdctl: { title: 'etcdctl', sources: [BUILT_ETCDCTL] },
   etcdutl: {
     title: 'etcdutl',
     sources: IS_ON_NEWER_ETCD

@@ -1,6 +1,6 @@
 /** The checks of deploy/ that need other programs: GNU sed, HAProxy and systemd. */
 import { execFile } from 'node:child_process';
-import { readdirSync, readFileSync } from 'node:fs';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -48,7 +48,13 @@ describe('the units of systemd', () => {
   it('are valid to systemd', async ({ skip }) => {
     if (!(await works('systemd-analyze', ['--version']))) skip('there is no systemd-analyze');
     for (const unit of units) {
-      const { stderr } = await run('systemd-analyze', ['verify', join(ROOT, 'deploy/systemd', unit)]);
+      // systemd checks that the program exists.
+      const text = readFileSync(join(ROOT, 'deploy/systemd', unit), 'utf8');
+      writeFileSync(
+        join(folder.path, unit),
+        text.replace(/(?<=^ExecStart=)\/opt\/holdfast(\S+)/m, `"${ROOT}$1"`),
+      );
+      const { stderr } = await run('systemd-analyze', ['verify', join(folder.path, unit)]);
       expect(stderr).toBe('');
     }
   });

@@ -1,8 +1,8 @@
 /**
- * Runs the commands of "Three machines" in docs/operating/deploy.md, and the command of etcd's unit. A machine is
- * a folder with its own loopback ports.
+ * Runs the command of etcd's unit with the files of a cluster that was set up by hand, by the guide of 0.13.0. A
+ * machine is a folder with its own loopback ports.
  */
-import { spawn } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { appendFileSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -14,22 +14,40 @@ import { useFolder } from '../../folder.ts';
 import { until } from '../../../harness/patience.ts';
 import { startHoldfast } from '../../../harness/servers/holdfast.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
-import { configureMachines, inFolder, MACHINES, START_ETCD } from '../../../harness/guide.ts';
+import { MACHINES, START_ETCD } from '../../../harness/guide.ts';
 
 const folder = useFolder();
 
+const CONFIGURE = `exec 2>/dev/null
+  openssl req -x509 -newkey rsa:2048 -noenc -subj /CN=etcd-ca -keyout ca.key -out ca.crt
+  openssl req -x509 -newkey rsa:2048 -noenc -subj /CN=holdfast -keyout tls.key -out tls.crt \\
+    -CA ca.crt -CAkey ca.key -addext basicConstraints=CA:FALSE -addext subjectAltName=IP:127.0.0.1
+  for name in m1 m2 m3; do
+    mkdir $name
+    printf '%s\\n' NAME=$name {ADDRESS,M1,M2,M3}=127.0.0.1 SCHEME=https \\
+      ETCD_{,PEER_}{CLIENT_CERT_AUTH=true,TRUSTED_CA_FILE=$PWD/ca.crt,CERT_FILE=$PWD/tls.crt,KEY_FILE=$PWD/tls.key} \\
+      > $name/etcd.env
+  done
+  echo "shards: [{ name: s0, engine: etcd, endpoints: '$ENDPOINTS', tls: { ca: ca.crt, cert: tls.crt, key: tls.key } }]" \\
+    > shards.yaml`;
+
 test.skipIf(etcdMissing)(
-  'the guide sets up an etcd that serves only clients with its certificate, and can replace a member',
+  'the unit starts an etcd that serves only clients with its certificate, and can replace a member',
   async () => {
     const ports = await freePorts(6);
     const on = (machine: number, script: string): string =>
-      inFolder(folder, () => '127.0.0.1')(machine, script)
-        .replaceAll('${ADDRESS}', `$M${machine}`)
-        .replaceAll(
-          /\$\{?M(\d)\}?:(2379|2380)/g,
-          (_, i, port) => `127.0.0.1:${ports[2 * (i - 1) + (port - 2379)]}`,
-        );
-    await configureMachines(folder, on);
+      script
+        .replace('exec etcd', 'exec "$HOLDFAST_ETCD"')
+        .replaceAll(/\/etc\/holdfast|\/var\/lib/g, join(folder, `m${machine}`))
+        .replaceAll(/\}:(2379|2380)/g, (_, port, at, text) => {
+          const member = /M(\d)$/.exec(text.slice(0, at))?.[1] ?? machine;
+          return `}:${ports[2 * (Number(member) - 1) + (port - 2379)]}`;
+        });
+    const endpoints = MACHINES.map((machine) => `https://127.0.0.1:${ports[2 * (machine - 1)]}`);
+    execFileSync('bash', ['-ec', CONFIGURE], {
+      cwd: folder,
+      env: { ...process.env, ENDPOINTS: endpoints.join() },
+    });
     const startMember = (machine: number): (() => Promise<void>) => {
       const etcd = spawn('bash', ['-ec', on(machine, START_ETCD)], { stdio: 'ignore' });
       const ended = once(etcd, 'exit');
@@ -42,7 +60,7 @@ test.skipIf(etcdMissing)(
     };
     const [, , killThird] = MACHINES.map(startMember);
 
-    const server = await startHoldfast({ folder, args: ['--shards', join(folder, 'm3/shards.yaml')] });
+    const server = await startHoldfast({ folder, args: ['--shards', join(folder, 'shards.yaml')] });
     onTestFinished(() => server.kill());
     expect((await new HttpClient(server.url).acquire('hello')).status).toBe(201);
     const [ca, cert, key] = ['ca.crt', 'tls.crt', 'tls.key'].map((name) => readFileSync(join(folder, name)));

@@ -81,7 +81,7 @@ export function loadingSteps(shard: string, path: string, stamp: string): string
 Then copy the snapshot to each of them, and run:
   . /etc/holdfast/etcd.env
   [ ! -e ${ETCD_FOLDER}/member ] || mv ${ETCD_FOLDER}/member ${ETCD_FOLDER}.replaced.${stamp}
-  etcdutl snapshot restore ${shellLine([path])} --data-dir ${ETCD_FOLDER} --name "\${NAME}" --initial-cluster "${peers}" --initial-cluster-token holdfast --initial-advertise-peer-urls "\${SCHEME}://\${ADDRESS}:2380"
+  etcdutl snapshot restore ${shellLine([path])} --data-dir ${ETCD_FOLDER} --name "\${NAME}" --initial-cluster "\${MEMBERS:-${peers}}" --initial-cluster-token holdfast --initial-advertise-peer-urls "\${SCHEME}://\${ADDRESS}:2380"
   chown -R holdfast: ${ETCD_FOLDER}
   systemctl start --no-block holdfast-etcd`;
 }

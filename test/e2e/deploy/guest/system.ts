@@ -5,25 +5,20 @@ import { join } from 'node:path';
 import { aptInstall } from '../../../../harness/servers/programs/apt.ts';
 import { cacheFolder, mustRun, works } from '../../../../src/cli/dev/programs/provide.ts';
 import { provide } from '../../../../src/cli/dev/programs/provisioner.ts';
-import { cached, goBuild } from '../../../../src/cli/dev/programs/sources.ts';
+import { cached } from '../../../../src/cli/dev/programs/sources.ts';
 import { PROGRAMS } from '../../../../src/cli/dev/programs/table.ts';
 import { condaForge } from '../../../../harness/servers/programs/sources.ts';
+import { BUILT_ETCDCTL } from '../../../../harness/servers/programs/table.ts';
 import { npmFolder, provideDebianOfImage, provideNodeOfImage } from '../image/buildah.ts';
 
 export const SCRIPTS = join(import.meta.dirname, 'scripts');
 
-const ETCDCTL_MAIN = `package main
-
-import "go.etcd.io/etcd/etcdctl/v3/ctlv3"
-
-func main() { ctlv3.MustStart() }
-`;
 const [, BUILT_ETCD] = PROGRAMS.etcd.sources;
 
 /** Copies on the host are not used, because the versions must fit each other and the flags in deploy/. */
 const SOURCES = {
   etcd: BUILT_ETCD,
-  etcdctl: goBuild('etcdctl', BUILT_ETCD.version!, 'go.etcd.io/etcd/etcdctl/v3', ETCDCTL_MAIN),
+  etcdctl: BUILT_ETCDCTL,
   coredns: condaForge('coredns'),
   kubectl: condaForge('kubernetes-client', 'kubectl'),
   // The package has all other servers of Kubernetes too.
