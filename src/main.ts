@@ -24,7 +24,8 @@ import type { Settings } from './platform/config/settings.ts';
 import { CODES } from './platform/errors.ts';
 import { checkRegion } from './platform/config/places.ts';
 import { ownOrigins } from './platform/config/urls/address.ts';
-import { readShardsFile, type ShardsFile } from './platform/config/shards.ts';
+import type { Callers } from './platform/config/access/keys.ts';
+import { defaultShards, readShardsFile, type ShardsFile } from './platform/config/shards.ts';
 import { Authenticator } from './api/identity/auth.ts';
 import { Balancer } from './api/balance/balancer.ts';
 import type { RouteLayout } from './api/transports/sockets/routes-event.ts';
@@ -32,6 +33,7 @@ import { Front } from './api/wiring/front.ts';
 import { atEndOfTurn } from './api/transports/listeners/turn.ts';
 import { FrontCore } from './api/wiring/front-core.ts';
 import { HostCheck } from './api/transports/http/host-check.ts';
+import { expireClaims } from './api/multi-step/expire.ts';
 import { Outages } from './cluster/routing/outages.ts';
 import { callOwner } from './api/relay/owner-call.ts';
 import { type Owners, RelayedTrail } from './api/relay/relayed-trail.ts';
@@ -93,6 +95,14 @@ export interface Server {
   stop(): Promise<void>;
 }
 
+/** A server with the controls of `holdfast test-server`. They are calls within the process: no route leads to them. */
+export interface TestServer {
+  readonly url: string;
+  replaceCallers(callers: Callers): void;
+  /** See `expireClaims`. */
+  expire(namespace: string, name: string): Promise<number>;
+}
+
 /** What exists before the port and the shards are open. */
 interface Prepared {
   readonly settings: Settings;
@@ -149,9 +159,46 @@ interface Parts extends Services {
  * @throws ConfigError, FolderLockError, ClusterMismatch, and errors of listening on the port
  */
 export async function serve(settings: Settings, log: Log, failed: (error: Error) => void): Promise<Server> {
+  const shardsFile =
+    settings.shards === undefined
+      ? defaultShardsOfServer(settings)
+      : readShardsFile(settings.shards, settings.region);
+  const parts = await open(settings, shardsFile, log, failed);
+  const descriptors = watchDescriptors(systemClock, log);
+  let stopped: Promise<void> | undefined;
+  return {
+    url: listeningUrl(settings, parts.port),
+    reload: () => void parts.secrets.watcher.poll(true),
+    stop: () => (stopped ??= stopInTime(parts).finally(() => descriptors.cancel())),
+  };
+}
+
+/**
+ * Like `serve`, but with a single slot. Fencing tokens then rise from one test's namespace to the next, and a
+ * session has all its locks in one stub, so they expire together.
+ */
+export async function serveTests(
+  settings: Settings,
+  log: Log,
+  failed: (error: Error) => void,
+): Promise<TestServer> {
+  const { port, front, core } = await open(settings, { ...defaultShards(), slots: 1 }, log, failed);
+  return {
+    url: listeningUrl(settings, port),
+    replaceCallers: (callers) => void front.replaceCallers(callers),
+    expire: (namespace, name) => expireClaims(core.coordinators.calls, namespace, name),
+  };
+}
+
+async function open(
+  settings: Settings,
+  shardsFile: ShardsFile,
+  log: Log,
+  failed: (error: Error) => void,
+): Promise<Parts> {
   validateLimits(LIMITS);
-  const prepared = prepare(settings, log, failed);
-  const { shardsFile, secrets, outages, listener, notice, lock, pool } = prepared;
+  const prepared = prepare(settings, shardsFile, log, failed);
+  const { outages, listener, notice, lock, pool } = prepared;
   try {
     const port = await listener.listen(settings.host, settings.port);
     const { cluster, plan, upgrade } = await openShards(settings, shardsFile, outages, log, lock);
@@ -161,13 +208,7 @@ export async function serve(settings: Settings, log: Log, failed: (error: Error)
     const services = await startServices({ ...prepared, port, cluster, list, upgrade }, failed);
     const parts = { ...services, front: createFront(services) };
     await start(parts);
-    const descriptors = watchDescriptors(systemClock, log);
-    let stopped: Promise<void> | undefined;
-    return {
-      url: listeningUrl(settings, port),
-      reload: () => void secrets.watcher.poll(true),
-      stop: () => (stopped ??= stopInTime(parts).finally(() => descriptors.cancel())),
-    };
+    return parts;
   } catch (error) {
     await pool.stop();
     await listener.close();
@@ -177,11 +218,12 @@ export async function serve(settings: Settings, log: Log, failed: (error: Error)
 }
 
 /** Reads and checks the configuration, locks the data folder and creates the worker threads. */
-function prepare(settings: Settings, log: Log, failed: (error: Error) => void): Prepared {
-  const shardsFile =
-    settings.shards === undefined
-      ? defaultShardsOfServer(settings)
-      : readShardsFile(settings.shards, settings.region);
+function prepare(
+  settings: Settings,
+  shardsFile: ShardsFile,
+  log: Log,
+  failed: (error: Error) => void,
+): Prepared {
   checkRegion(settings.region, shardsFile.places);
   checkRole(settings.role, shardsFile.shards);
   const secrets = new ServerSecrets(settings, log);

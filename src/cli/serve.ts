@@ -19,7 +19,7 @@ import { ClusterMismatch } from '../storage/slots/bootstrap.ts';
 import { CommandError, Exit, ignoreOutputErrors, onHangup } from './exit.ts';
 
 /** A part of the service failed. The process supervisor should start it again. */
-const EXIT_FAILED = 1;
+export const EXIT_FAILED = 1;
 
 /** How long an exit waits for writes to the embedded shards and the audit log. */
 const LAST_WRITES_MS = 2_000;
@@ -94,7 +94,7 @@ function ending(cleanUp: () => Promise<void>): (code: number) => Promise<void> {
   };
 }
 
-async function exit(code: number): Promise<never> {
+export async function exit(code: number): Promise<never> {
   // A write that never ends would block `process.exit`. The stores survive a kill.
   if (!(await endTransactions(LAST_WRITES_MS))) process.kill(process.pid, 'SIGKILL');
   process.exit(code);

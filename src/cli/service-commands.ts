@@ -36,6 +36,7 @@ export function addServiceCommands(program: Command): void {
   addServe(program);
   addDoctor(program);
   addUp(program);
+  addTestServer(program);
   addJournal(program);
   addKeys(program);
   addAudit(program);
@@ -184,6 +185,34 @@ function addUp(program: Command): void {
     .action(async (options: UpOptions) => {
       const { runUp } = await import('./dev/up.ts');
       await runUp(options);
+    });
+}
+
+function addTestServer(program: Command): void {
+  program
+    .command('test-server')
+    .description("run a temporary server for an application's tests, controlled through standard input")
+    .addHelpText(
+      'after',
+      `
+The test fixtures for Python, Go and Java start this command. It ignores all settings, and ends when its standard
+input closes or its parent ends.
+
+It prints {"version":…,"url":…} when it is ready. It then reads one JSON command per line, and prints one response
+for each, with the command's "id" if it has one. The response to a command that fails has "error".
+
+  {"command":"open"}                          returns "service", "url" and "apiKey" of a new, empty service
+  {"command":"expire","service":1,"name":…}   ends all claims on the lock, as if their TTLs had passed
+  {"command":"startOutage","service":1}       cuts the service's connections, also new ones
+  {"command":"endOutage","service":1}
+  {"command":"reset","service":1}             empties the service and ends its outage; the URL and key stay
+  {"command":"close","service":1}
+`,
+    )
+    .allowExcessArguments(false)
+    .action(async () => {
+      const { runTestServer } = await import('./test-server/test-server.ts');
+      await runTestServer();
     });
 }
 

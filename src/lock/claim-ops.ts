@@ -272,6 +272,7 @@ export function force(decision: Decision, found: number, op: Op, out: Outcome): 
   out.status = 200;
   out.released = rows.length;
   if (rows.length === 0) return;
+  if (onlyOne && op.has(KindFlag.expires)) return expireClaim(decision, row);
   const contendedLock = slot.contendedLockOf(row);
   decision.nextNumber();
   const isRecorded = rows.some((one) => slot.claims.stub(one) !== 0);
@@ -315,8 +316,12 @@ function findByFencingToken(decision: Decision, found: number, op: Op): number {
 function endIfExpired(decision: Decision, row: number): number {
   const { slot, now } = decision;
   if (slot.claims.kind(row) !== RowKind.claim || slot.claims.freeAt(row) > now) return row;
-  const contendedLock = slot.contendedLockOf(row);
+  expireClaim(decision, row);
+  return 0;
+}
+
+function expireClaim(decision: Decision, row: number): void {
+  const contendedLock = decision.slot.contendedLockOf(row);
   endExpiredClaim(decision, row);
   if (contendedLock !== undefined) grantWaiting(decision, contendedLock, OWN_BYTES_MAX);
-  return 0;
 }

@@ -195,6 +195,9 @@ export const KindFlag = {
   /** The client has stopped responding, so its waiter is passed over until the wait is sent again. */
   silent: flagOf(64, Kind.cancel),
 
+  /** The claim with the fencing token ends as if its TTL had passed. No client protocol has this flag. */
+  expires: flagOf(8, Kind.force),
+
   /** All stubs of the wide session are renewed. */
   afterStubs: flagOf(16, Kind.sessionRenew),
   /** Widens the session: joins the slot and all lower ones of its place. */

@@ -89,9 +89,9 @@ export function halfSipHash(
   return (v1 ^ v3) >>> 0;
 }
 
-/** Returns the slot of a hash: its top bits. `slots` is a power of two ≥ 2. */
+/** Returns the slot of a hash: its top bits. `slots` is a power of two. Two shifts, because one by 32 does nothing. */
 export function slotOf(hash: number, slots: number): number {
-  return hash >>> (Math.clz32(slots) + 1);
+  return (hash >>> 1) >>> Math.clz32(slots);
 }
 
 /**

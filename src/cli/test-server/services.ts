@@ -1,0 +1,87 @@
+/**
+ * To a test, a service looks like a server of its own. It is an API key with a namespace, behind a relay.
+ *
+ * A reset gives the key a new namespace. That empties the service at once, even of lock delays and records of
+ * firings, while an application that outlives its test keeps the URL and the key. What the old namespace has is left
+ * to expire.
+ */
+import type { TestServer } from '../../main.ts';
+import { checkKeysFile, makeKey } from '../../platform/config/access/keys.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import { Relay } from './relay.ts';
+
+interface Service {
+  readonly relay: Relay;
+  readonly key: { readonly id: string; readonly hash: string };
+  namespace: string;
+}
+
+export class Services {
+  private readonly server: TestServer;
+  private readonly opened = new Map<number, Service>();
+  private lastNumber = 0;
+  private lastNamespace = 0;
+
+  constructor(server: TestServer) {
+    this.server = server;
+  }
+
+  async open(): Promise<{ service: number; url: string; apiKey: string }> {
+    if (this.opened.size >= LIMITS.keysMax)
+      throw new Error(`${LIMITS.keysMax} services are open already; close those of finished tests`);
+    const relay = new Relay(Number(new URL(this.server.url).port));
+    const url = await relay.listen();
+    const { key: apiKey, ...key } = makeKey();
+    this.opened.set(++this.lastNumber, { relay, key, namespace: this.newNamespace() });
+    this.publishKeys();
+    return { service: this.lastNumber, url, apiKey };
+  }
+
+  async expire(number: number, name: string): Promise<void> {
+    const { namespace } = this.find(number);
+    if ((await this.server.expire(namespace, name)) === 0)
+      throw new Error(`cannot expire ${JSON.stringify(name)}: nobody holds that lock`);
+  }
+
+  startOutage(number: number): void {
+    this.find(number).relay.startOutage();
+  }
+
+  endOutage(number: number): void {
+    this.find(number).relay.endOutage();
+  }
+
+  /** The server closes the key's WebSockets. Their clients reconnect, and find that their locks are lost. */
+  reset(number: number): void {
+    const service = this.find(number);
+    service.namespace = this.newNamespace();
+    this.publishKeys();
+    service.relay.endOutage();
+  }
+
+  close(number: number): void {
+    this.find(number).relay.close();
+    this.opened.delete(number);
+    this.publishKeys();
+  }
+
+  private find(number: number): Service {
+    const service = this.opened.get(number);
+    if (service === undefined) throw new Error(`service ${number} is not open; its test may have ended`);
+    return service;
+  }
+
+  private newNamespace(): string {
+    return `test-${++this.lastNamespace}`;
+  }
+
+  private publishKeys(): void {
+    const keys = Array.from(this.opened.values(), ({ key, namespace }) => ({
+      ...key,
+      namespace,
+      principal: 'test',
+      rights: ['admin'],
+    }));
+    this.server.replaceCallers(checkKeysFile({ keys }, 'the keys of the test server'));
+  }
+}
