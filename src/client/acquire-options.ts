@@ -47,6 +47,9 @@ export const PACED = Symbol.for('holdfast.paced');
 /** The key of an option that only waiting groups set: when their wait ends, on the client's clock. */
 export const GROUP_WAIT_UNTIL = Symbol();
 
+/** The key of an option that only reported groups set: their `traceparent`, or ''. Their locks have no spans. */
+export const GROUP_TRACE = Symbol();
+
 /** The key of an option that only `once` sets: the `firing` and `keepMs` of the acquire's `Params`. */
 export const FIRING = Symbol();
 

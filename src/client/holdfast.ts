@@ -18,7 +18,7 @@ import { type OpenLink, type OpenTransport, WebSocketLink } from './transport/li
 import { list, type ListOptions, type LockPage } from './listing.ts';
 import type { Lock, LockHandle, RenewOptions } from './locks/lock.ts';
 import { type LockDefaults, Locks } from './locks/locks.ts';
-import type { Work } from './locks/using.ts';
+import { checkWork, type Work } from './locks/using.ts';
 import { once, type OnceOptions, type OnceResult } from './once.ts';
 import {
   checkOptions,
@@ -36,7 +36,7 @@ import {
 import { Session, type SessionOptions } from './locks/session.ts';
 import { makeToken } from './locks/tokens.ts';
 import { processOwner } from './transport/any-socket.ts';
-import type { Tracer } from './tracing.ts';
+import { telemetryOf, type Tracer } from './locks/telemetry.ts';
 import { watch } from './watch.ts';
 import {
   GRACE_MS_MAX,
@@ -107,8 +107,8 @@ export interface HoldfastOptions {
   /**
    * An OpenTelemetry tracer. Default: one from the provider that the program has registered, if any.
    *
-   * `acquire` and `using` create the spans `holdfast.acquire` and `holdfast.using`, with the attributes
-   * `holdfast.lock` and `holdfast.fencing_token`.
+   * It gets the spans `holdfast.acquire`, `holdfast.using` and `holdfast.once`. Metrics always go to the
+   * registered meter provider.
    */
   readonly tracer?: Tracer | undefined;
 }
@@ -225,7 +225,11 @@ export class Holdfast extends Locks implements AsyncDisposable {
   async adopt(handle: LockHandle, options: AdoptOptions = {}): Promise<Lock> {
     checkOptions('adopt', options, ['maxHoldMs']);
     const maxHoldMs = durationOf('maxHoldMs', options.maxHoldMs, Infinity);
-    return adopt(this.#keeper, handle, maxHoldMs, this.#defaults.params.owner);
+    const { params, tracer } = this.#defaults;
+    const run = (traceparent?: string) => adopt(this.#keeper, handle, maxHoldMs, params.owner, traceparent);
+    return (
+      telemetryOf(this.#keeper, tracer)?.acquire({ kind: 'adoption', names: [handle?.name] }, run) ?? run()
+    );
   }
 
   /**
@@ -245,7 +249,10 @@ export class Holdfast extends Locks implements AsyncDisposable {
    * The key has 1 to 512 bytes, and `work` must not be a generator function.
    */
   async once<T>(name: string, key: string, options: OnceOptions, work: Work<T>): Promise<OnceResult<T>> {
-    return once(this, name, key, options, work);
+    checkWork('the fourth argument of once', work);
+    const run = (given: Work<T>) => once(this, name, key, options, given);
+    const subject = { kind: 'firing', names: [name], firing: key, signal: options?.signal } as const;
+    return telemetryOf(this.#keeper, this.#defaults.tracer)?.work(subject, work, run) ?? run(work);
   }
 
   /** Reads the current state of a lock. */

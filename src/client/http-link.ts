@@ -181,7 +181,11 @@ class HttpLink implements Link {
       batch.map((call) => itemOf(call)),
       batch.length > 1 ? STRAGGLER_MS : undefined,
     );
-    this.#request(request, limitMsOf(batch[0]), (status, json) => this.#batchCompleted(batch, status, json));
+    // A request has one parent, so it joins the first trace that is sampled.
+    const traced = batch.find(({ traceparent }) => traceparent?.endsWith('1')) ?? batch[0];
+    this.#request({ ...request, headers: traceHeaderOf(traced) }, limitMsOf(batch[0]), (status, json) =>
+      this.#batchCompleted(batch, status, json),
+    );
   }
 
   #batchCompleted(batch: readonly Call[], status: number, json: JsonResponse): void {
@@ -405,6 +409,10 @@ function batchRequest(ops: readonly object[], stragglerMs?: number): HttpRequest
   return { method: 'POST', path: '/v1/batch', body: { ops, stragglerMs }, field: 'results' };
 }
 
+function traceHeaderOf({ traceparent }: Call): Record<string, string> {
+  return traceparent ? { traceparent } : {};
+}
+
 function itemOf(call: Call): object {
   return { op: BATCHED[call.op], ...(isForSession(call) ? sessionFieldsOf : fieldsOf)(call) };
 }
@@ -463,7 +471,7 @@ function requestOf(call: Call): HttpRequest {
       return { method: 'DELETE', ...session };
     default: {
       const { name: _, ...body } = fieldsOf(call);
-      const headers = params.standby ? { 'holdfast-standby': 'true' } : {};
+      const headers = { ...traceHeaderOf(call), ...(params.standby && { 'holdfast-standby': 'true' }) };
       return { method: 'POST', path: lock, headers, body, field: 'expiresInMs' };
     }
   }

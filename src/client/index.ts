@@ -27,7 +27,7 @@ export type { Session, SessionOptions } from './locks/session.ts';
 export type { ListOptions, LockPage } from './listing.ts';
 export type { Holder, LockMode, LockState, Verdict } from './protocol/response.ts';
 export type { OpenTransport } from './transport/link.ts';
-export type { Span, Tracer } from './tracing.ts';
+export type { Span, Tracer } from './locks/telemetry.ts';
 export {
   HoldfastError,
   LockHeldError,

@@ -7,7 +7,7 @@ import { releaseQuietly, withValue } from './locks/disposal.ts';
 import type { HeldLock } from './locks/held-lock.ts';
 import type { Lock } from './locks/lock.ts';
 import type { Locks } from './locks/locks.ts';
-import { checkWork, isGenerator, lossOr, type Work } from './locks/using.ts';
+import { isGenerator, lossOr, type Work } from './locks/using.ts';
 import { checkOptions, integerOf, textOf, wrong } from './options.ts';
 import { ENCODER } from './protocol/utf8.ts';
 
@@ -40,7 +40,6 @@ export async function once<T>(
   options: OnceOptions,
   work: Work<T>,
 ): Promise<OnceResult<T>> {
-  checkWork('the fourth argument of once', work);
   const lock = await acquireFiring(client, name, key, options);
   if (!lock) return { ran: false };
   try {

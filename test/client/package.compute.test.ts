@@ -12,8 +12,8 @@ import { ROOT } from '../../harness/servers/holdfast.ts';
 import { installClient, packClient } from './packed/project.ts';
 
 const run = promisify(execFile);
-const MINIFIED_BYTES_MAX = 84_400;
-const GZIPPED_BYTES_MAX = 31_200;
+const MINIFIED_BYTES_MAX = 86_400;
+const GZIPPED_BYTES_MAX = 32_100;
 let folder: string;
 
 /** The package as it is installed: package.json and dist/, without the sources. */

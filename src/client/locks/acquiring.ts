@@ -67,8 +67,9 @@ export class Acquiring extends Call {
     this.#options = options;
   }
 
-  start(resolve: (lock: HeldLock | Promise<never>) => void): void {
+  start(resolve: (lock: HeldLock | Promise<never>) => void, traceparent?: string): void {
     this.#resolve = resolve;
+    if (traceparent) this.traceparent = traceparent;
     const { signal } = this.#options;
     if (signal?.aborted) return this.#fail(signal.reason);
     onAbort(signal, this);

@@ -33,6 +33,7 @@ export async function adopt(
   handle: LockHandle,
   maxHoldMs: number,
   owner: string | undefined,
+  traceparent?: string,
 ): Promise<HeldLock> {
   // A string is probably the handle's JSON, which has the lock token, so the message does not show it.
   if (!handle?.lockToken) throw badRequest('adopt needs the object that detach returned, with its lockToken');
@@ -45,6 +46,7 @@ export async function adopt(
     ttlMs: ttlOf(handle.ttlMs),
     maxHoldMs,
     owner,
+    traceparent,
     ended: (call: Call, status = Infinity): void => {
       // The exchange may have happened, and then nobody else can release the lock.
       if (status >= 400 && call.sends > (status < 500 ? 1 : 0))

@@ -43,6 +43,8 @@ export abstract class Claim implements Kept {
   events: EventTarget | undefined;
   /** Tells a group or a leadership that the deadline or the state has changed. */
   changed: ((claim: Claim) => void) | undefined;
+  /** Only set while metrics are recorded. */
+  declare private endListener: ((outcome: string, endedAt: number) => void) | undefined;
   /** Why the last renewal failed. */
   protected cause: HoldfastError | undefined;
   protected readonly releaseOp: number = Op.release;
@@ -88,6 +90,10 @@ export abstract class Claim implements Kept {
   /** Whether it was lost only to a `close`, which still renews it while its holder finishes. */
   get #isInGrace(): boolean {
     return this.isLostToClose && !this.#release && this.keeper.closing!.covers(this);
+  }
+
+  get #endOfSession(): LossReason {
+    return this.#reason ?? (this.isReleased ? 'released' : 'session_ended');
   }
 
   get isDetached(): boolean {
@@ -225,6 +231,22 @@ export abstract class Claim implements Kept {
     this.keeper.drop(this);
     this.changed?.(this);
     this.stop();
+    if (this.endListener) this.onEnd(this.endListener);
+  }
+
+  /** Tells the listener once how the claim has ended: `released`, `detached`, or the reason of its loss. */
+  onEnd(listener: (outcome: string, endedAt: number) => void): void {
+    this.endListener = listener;
+    if (!this.isOver) return;
+    const endedAt = this.keeper.host.now();
+    // A lock that ends with its session shares its fate, so it is no loss if the program has ended the session.
+    const reason = this.#reason === 'session_ended' ? this.renewer.#endOfSession : this.#reason;
+    if (reason || this.isDetached) return listener(reason ?? 'detached', endedAt);
+    // A release may find that the service had ended the claim.
+    this.#release!.then(
+      () => listener('released', endedAt),
+      (error: unknown) => listener(error instanceof LockLostError ? error.reason : 'released', endedAt),
+    );
   }
 
   /** Releases in the background, because the service may keep the claim for longer than this client trusts it. */

@@ -2,20 +2,27 @@
 import { type AcquireDefaults, Acquiring } from './acquiring.ts';
 import { acquireEmptyHanded, acquireInOrder, HOST } from '../contention/all-or-none.ts';
 import { badRequest, LockHeldError } from '../errors.ts';
-import { releaseQuietly } from './disposal.ts';
 import { elect, type Leadership } from './election.ts';
 import { groupOf, type LockGroup } from './group.ts';
 import type { HeldLock } from './held-lock.ts';
 import type { Keeper } from './keeper.ts';
 import type { Lock } from './lock.ts';
-import { type AcquireOptions, OPTION_NAMES, STANDBY } from '../acquire-options.ts';
+import { type AcquireOptions, FIRING, GROUP_TRACE, OPTION_NAMES, STANDBY } from '../acquire-options.ts';
 import { checkAcquireOptions, durationOf, wrong } from '../options.ts';
-import { type Tracer, traced, tracerOf } from '../tracing.ts';
+import { type Subject, type Telemetry, telemetryOf, type Tracer } from './telemetry.ts';
+import type { Params } from '../transport/call.ts';
 import { checkWork, using, type UsingOptions, type Work } from './using.ts';
 
 /** @internal */
 export interface LockDefaults extends AcquireDefaults {
   readonly tracer: Tracer | undefined;
+}
+
+/** With the options that only the client itself sets. */
+interface MarkedOptions extends AcquireOptions {
+  readonly [FIRING]?: Params;
+  readonly [STANDBY]?: true;
+  readonly [GROUP_TRACE]?: string;
 }
 
 const NO_OPTIONS: AcquireOptions = {};
@@ -47,23 +54,19 @@ export class Locks {
    * stays held.
    */
   acquire(name: string, options: AcquireOptions = NO_OPTIONS): Promise<Lock> {
-    const tracer = tracerOf(this.#defaults.tracer);
-    if (!tracer) return this.#acquire(name, options);
-    let lock: Lock | undefined;
-    return traced(tracer, 'holdfast.acquire', name, async (span) => {
-      lock = await this.#acquire(name, options);
-      span.setAttribute('holdfast.fencing_token', lock.fencingToken);
-      return lock;
-    }).catch(async (error: unknown) => {
-      // If the tracer throws after the grant, nobody else could release the lock.
-      if (lock) await releaseQuietly(lock);
-      throw error;
-    });
+    const telemetry = telemetryOf(this.#keeper, this.#defaults.tracer);
+    return telemetry ? this.#report(telemetry, name, options) : this.#acquire(name, options);
   }
 
-  #acquire(name: string, options: AcquireOptions): Promise<Lock> {
+  #report(telemetry: Telemetry, name: string, options?: MarkedOptions): Promise<Lock> {
+    const acquire = (traceparent: string) => this.#acquire(name, options!, traceparent);
+    const ofGroup = options?.[GROUP_TRACE];
+    return ofGroup === undefined ? telemetry.acquire(subjectOf(name, options), acquire) : acquire(ofGroup);
+  }
+
+  #acquire(name: string, options: AcquireOptions, traceparent?: string): Promise<Lock> {
     return new Promise((resolve) =>
-      new Acquiring(this.#keeper, this.#defaults, name, options).start(resolve),
+      new Acquiring(this.#keeper, this.#defaults, name, options).start(resolve, traceparent),
     );
   }
 
@@ -90,9 +93,9 @@ export class Locks {
       isSession: this.#defaults.session !== undefined,
       acquire: (given: AcquireOptions) => this.acquire(name, given),
     };
-    const run = () => using(source, name, options, work);
-    const tracer = tracerOf(this.#defaults.tracer);
-    return !tracer ? run() : traced(tracer, 'holdfast.using', name, run);
+    const run = (given: Work<T>) => using(source, name, options, given);
+    const telemetry = telemetryOf(this.#keeper, this.#defaults.tracer);
+    return telemetry ? telemetry.work(subjectOf(name, options), work, run) : run(work);
   }
 
   /**
@@ -108,17 +111,23 @@ export class Locks {
     checkAcquireOptions(options);
     if (new Set(names).size < names.length) throw badRequest('a lock was named twice');
     const waitMs = durationOf('waitMs', options.waitMs, 0);
-    const locks = await (waitMs > 0 ? acquireInOrder : acquireEmptyHanded)({
-      host: this.#keeper.host,
-      timeoutMs: this.#keeper.timeoutMs,
-      names,
-      waitMs,
-      // The group copies its options, which would drop inherited ones.
-      options: Object.fromEntries(OPTION_NAMES.map((name) => [name, options[name]])),
-      acquire: (name, given) => this.acquire(name, given),
-      check: (lock) => (lock as HeldLock).claim.throwIfOver(),
-    });
-    return groupOf(locks);
+    // The group copies its options, which would drop inherited ones.
+    const copy: AcquireOptions = Object.fromEntries(OPTION_NAMES.map((name) => [name, options[name]]));
+    const run = (traceparent?: string) =>
+      (waitMs > 0 ? acquireInOrder : acquireEmptyHanded)({
+        host: this.#keeper.host,
+        timeoutMs: this.#keeper.timeoutMs,
+        names,
+        waitMs,
+        options:
+          traceparent === undefined ? copy : ({ ...copy, [GROUP_TRACE]: traceparent } as MarkedOptions),
+        acquire: (name, given) => this.acquire(name, given),
+        check: (lock) => (lock as HeldLock).claim.throwIfOver(),
+      });
+    const telemetry = telemetryOf(this.#keeper, this.#defaults.tracer);
+    return groupOf(
+      await (telemetry?.acquire({ kind: 'group', names, signal: options.signal }, run) ?? run()),
+    );
   }
 
   /**
@@ -154,6 +163,13 @@ export class Locks {
     const stand = () => this.acquire(name, extended(options, waiting));
     return elect(stand, options?.signal);
   }
+}
+
+/** The options are not checked yet. */
+function subjectOf(name: string, options?: MarkedOptions): Subject {
+  const firing = options?.[FIRING]?.firing;
+  const kind = firing ? 'firing' : options?.[STANDBY] ? 'leadership' : 'lock';
+  return { kind, names: [name], firing, signal: options?.signal };
 }
 
 /** Returns a non-object unchanged, so that `acquire` rejects it. */

@@ -13,6 +13,7 @@ export interface Query extends Partial<Params> {
   readonly ttlMs?: number | undefined;
   /** For an adopt. */
   readonly maxHoldMs?: number;
+  readonly traceparent?: string | undefined;
   /** Default: after the client's timeout. */
   readonly giveUpAt?: number;
   /** Called before the result is read, with the status of the response if there is one. */
@@ -25,7 +26,7 @@ export interface Query extends Partial<Params> {
  */
 export function callOnce<T>(
   keeper: Keeper,
-  { op, name, token = '', ttlMs = 0, maxHoldMs, giveUpAt, ended, ...params }: Query,
+  { op, name, token = '', ttlMs = 0, maxHoldMs, traceparent, giveUpAt, ended, ...params }: Query,
   read: (response: OpResponse, call: Call) => T,
   fullName = keeper.nameOf(name),
 ): Promise<T> {
@@ -34,6 +35,7 @@ export function callOnce<T>(
     const call: Call = Object.assign(new Call(op, fullName, token, giveUpAt ?? host.now() + timeoutMs), {
       ttlMs,
       maxHoldMs,
+      traceparent,
       params: { ...PLAIN_PARAMS, ...params },
       responded(response: OpResponse) {
         ended?.(call, response.status);

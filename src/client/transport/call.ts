@@ -74,6 +74,8 @@ export class Call {
   isAutomatic = false;
   /** For an acquire that its group sends again at its own pace: `rate_limited` and `overloaded` end it. */
   isPaced = false;
+  /** For a traced acquire or adopt: its W3C trace context, which only HTTP carries. */
+  declare traceparent?: string | undefined;
 
   // ---- set by the connection
   /** Unique among the open calls. */

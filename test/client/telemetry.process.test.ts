@@ -1,3 +1,4 @@
+/** The option `tracer`, and tracers that are not the SDK's. test/conformance has the tests with the SDK. */
 import { trace } from '@opentelemetry/api';
 import { afterEach, expect, test } from 'vitest';
 import { Holdfast, type Span, type Tracer } from '../../src/client/index.ts';
@@ -9,7 +10,6 @@ import { settled, World } from './model-world.ts';
 interface Seen {
   readonly name: string;
   readonly attributes: Record<string, unknown>;
-  error?: string;
   isEnded: boolean;
 }
 
@@ -23,7 +23,6 @@ function recorder(): { tracer: Tracer; seen: Seen[] } {
       const span: Span = {
         setAttribute: (key, value) => void (one.attributes[key] = value),
         setStatus: () => {},
-        recordException: (error) => void (one.error = error.name),
         end: () => void (one.isEnded = true),
       };
       return run(span);
@@ -47,19 +46,15 @@ async function useTwice({ world, holdfast }: ReturnType<typeof connect>): Promis
   );
 }
 
+const ORDER = { 'holdfast.kind': 'lock', 'holdfast.lock': 'order' };
 const SPANS = [
-  { name: 'holdfast.using', attributes: { 'holdfast.lock': 'order' }, isEnded: true },
+  { name: 'holdfast.using', attributes: { ...ORDER, 'holdfast.outcome': 'completed' }, isEnded: true },
   {
     name: 'holdfast.acquire',
-    attributes: { 'holdfast.lock': 'order', 'holdfast.fencing_token': 1 },
+    attributes: { ...ORDER, 'holdfast.fencing_token': 1, 'holdfast.outcome': 'acquired' },
     isEnded: true,
   },
-  {
-    name: 'holdfast.acquire',
-    attributes: { 'holdfast.lock': 'order' },
-    error: 'LockHeldError',
-    isEnded: true,
-  },
+  { name: 'holdfast.acquire', attributes: { ...ORDER, 'holdfast.outcome': 'lock_held' }, isEnded: true },
 ];
 
 afterEach(() => trace.disable());
@@ -70,23 +65,30 @@ test('spans go to the tracer that was passed in', async () => {
   expect(seen).toEqual(SPANS);
 });
 
-test('otherwise spans go to the provider that the program registered with @opentelemetry/api', async () => {
+test('a program may register its provider after it has used the client', async () => {
   const { tracer, seen } = recorder();
   const client = connect();
   await useTwice(client);
-  expect(seen).toEqual([]);
   trace.setGlobalTracerProvider({ getTracer: () => tracer as never });
-  await useTwice(connect());
-  expect(seen).toEqual(SPANS);
+  await useTwice(client);
+  expect(seen.map(({ name }) => name)).toEqual(SPANS.map(({ name }) => name));
 });
 
-test('a tracer that throws after the grant leaves no lock held', async () => {
+test.for(['before', 'after'])('a tracer that throws %s it calls back runs the work once', async (moment) => {
   const { tracer } = recorder();
-  const end = (): never => expect.fail('the exporter is broken');
   const { world, holdfast } = connect({
-    startActiveSpan: (name, options, run) =>
-      tracer.startActiveSpan(name, options, (span) => run({ ...span, end })),
+    startActiveSpan(name, options, run) {
+      if (moment === 'after') tracer.startActiveSpan(name, options, run);
+      throw new Error('broken');
+    },
   });
-  await expect(settled(world, holdfast.acquire('order'))).rejects.toThrow('broken');
+  let runs = 0;
+  expect(
+    await settled(
+      world,
+      holdfast.using('order', {}, () => ++runs),
+    ),
+  ).toBe(1);
+  expect(runs).toBe(1);
   expect(await settled(world, holdfast.verify('order', 1))).toEqual({ current: false });
 });
