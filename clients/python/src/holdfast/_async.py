@@ -23,6 +23,7 @@ from ._naming import Naming, namer_of
 from ._once import Firing, OnceResult, is_cancellation
 from ._options import LockOptions, Seconds, name_of, names_of
 from ._stop import Stop, StoppedError, is_stopped, with_stop
+from ._telemetry import WorkSpan
 from ._values import Handle, LockState, state_of
 from ._watch import Watch
 from ._work import Returned, check_decorated, check_work
@@ -165,6 +166,8 @@ class _Awaiting(Held):
         except HoldfastError:
             if not self._is_lost():
                 raise
+        finally:
+            self._report_ends()
         if loss := self._loss():
             raise loss
 
@@ -240,7 +243,14 @@ async def _leave[H: _Awaiting](
     entry.has_failed = error is not None
     entry.is_left = True
     for held in context._take(entry):
-        await held.__aexit__(kind, error, traceback)
+        try:
+            await held.__aexit__(kind, error, traceback)
+        except BaseException as raised:
+            if held._span is not None:
+                held._span.end(raised)
+            raise
+        if held._span is not None:
+            held._span.end(error)
 
 
 class AsyncLockContext[H: _Awaiting](Blocks[H]):
@@ -252,13 +262,18 @@ class AsyncLockContext[H: _Awaiting](Blocks[H]):
     async def __aenter__(self) -> H:
         looked_up = self._looked_up(inspect.currentframe())
         entry = looked_up or Entry()
+        span = WorkSpan.start(self._kind, self._names)
         try:
             held: H = await self._acquire_for(entry)
+            if span is not None:
+                held._span, span.has_begun = span, True
             entry.held = await held.__aenter__()
             if looked_up is None:
                 self._direct.enter(entry)
-        except BaseException:
+        except BaseException as error:
             entry.has_failed = entry.is_left = True
+            if span is not None:
+                span.end(error)
             raise
         return held
 
@@ -295,7 +310,10 @@ class _Locks(Acquirer):
     def lock(self, name: str, **options: Unpack[LockOptions]) -> AsyncLockContext[AsyncLock]:
         """Returns an async context manager and decorator that acquires the lock and releases it."""
         check_not_decorated(name)
-        return AsyncLockContext(partial(self.acquire, name, **options), takes_entry=True)
+        kind = "" if "_standby" in options else "lock"
+        return AsyncLockContext(
+            partial(self.acquire, name, **options), takes_entry=True, kind=kind, names=(name,)
+        )
 
     def locked[**P, R](
         self, name: Naming, **options: Unpack[LockOptions]
@@ -319,7 +337,10 @@ class _Locks(Acquirer):
         self, names: Iterable[str], **options: Unpack[LockOptions]
     ) -> AsyncLockContext[AsyncLockGroup]:
         """Like `lock`, with `acquire_all`."""
-        return AsyncLockContext(partial(self.acquire_all, names_of(names), **options), takes_entry=True)
+        names = names_of(names)
+        return AsyncLockContext(
+            partial(self.acquire_all, names, **options), takes_entry=True, kind="group", names=names
+        )
 
     def elect(self, name: str, **options: Unpack[LockOptions]) -> AsyncLockContext[AsyncLock]:
         """Like `lock`, but waits without a limit by default. The block is one leadership."""

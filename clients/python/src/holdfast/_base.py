@@ -42,6 +42,7 @@ from ._runtime import Runtime
 from ._scopes import returns_to_with
 from ._session import SessionClaim
 from ._stop import until_stopped
+from ._telemetry import AcquireReport, Subject, Telemetry, current_telemetry
 from ._values import Handle, Message
 
 
@@ -59,6 +60,32 @@ class Operation(NamedTuple):
 
     def run_async(self) -> Awaitable[Any]:
         return self.runtime.run_async(self.work, self.undo, self.topic)
+
+
+class Reported(NamedTuple):
+    """An acquire that OpenTelemetry hears of. `fields` are those of its requests."""
+
+    operation: Operation
+    telemetry: Telemetry
+    subject: Subject
+    fields: Message
+
+    def run(self) -> Any:
+        with AcquireReport(self.telemetry, self.subject, self.fields) as report:
+            report.held = self.operation.run()
+        return report.held
+
+    async def run_async(self) -> Any:
+        with AcquireReport(self.telemetry, self.subject, self.fields) as report:
+            report.held = await self.operation.run_async()
+        return report.held
+
+
+def reported(operation: Operation, kind: str, names: Sequence[str], fields: Message) -> Operation | Reported:
+    """All acquires pass through here."""
+    if telemetry := current_telemetry():
+        return Reported(operation, telemetry, Subject(kind, names, fields.get("firing")), fields)
+    return operation
 
 
 def nothing_to_undo(_result: object) -> None:
@@ -101,7 +128,7 @@ class Acquirer:
     def _core(self) -> Core:
         raise NotImplementedError
 
-    def _acquire(self, wrap: Wrap, name: str, options: LockOptions) -> Operation:
+    def _acquire(self, wrap: Wrap, name: str, options: LockOptions) -> Operation | Reported:
         stop = cast(Message, options).pop("_stop", None)
         is_standby = cast(Message, options).pop("_standby", False)
         arguments = name_of(name), *self._arguments_of(options)
@@ -111,14 +138,16 @@ class Acquirer:
         work: Work[Claim] = partial(core.acquire, *arguments)
         if stop is not None:
             work = partial(until_stopped, work, stop, core.runtime.loop)
-        return holding(core, work, wrap, entry=arguments[-1], names=arguments[:1])
+        operation = holding(core, work, wrap, entry=arguments[-1], names=arguments[:1])
+        return reported(operation, "leadership" if is_standby else "lock", arguments[:1], arguments[1].fields)
 
-    def _acquire_all(self, wrap: Wrap, names: Iterable[str], options: LockOptions) -> Operation:
+    def _acquire_all(self, wrap: Wrap, names: Iterable[str], options: LockOptions) -> Operation | Reported:
         arguments = names_of(names), *self._arguments_of(options)
         if not arguments[0]:
             raise BadRequestError("names is empty")
         core = self._core()
-        return holding(core, partial(core.acquire_all, *arguments), wrap, names=arguments[0])
+        operation = holding(core, partial(core.acquire_all, *arguments), wrap, names=arguments[0])
+        return reported(operation, "group", arguments[0], arguments[1].fields)
 
     def _arguments_of(self, options: LockOptions) -> tuple[Params, SessionClaim | None, Entry | None]:
         # A block passes its entry as an option, because a subclass may override `acquire`.
@@ -208,9 +237,11 @@ class BaseClient(Acquirer):
             raise ClosedError
         return core
 
-    def _adopt(self, wrap: Wrap, handle: Handle, max_hold: Seconds) -> Operation:
+    def _adopt(self, wrap: Wrap, handle: Handle, max_hold: Seconds) -> Operation | Reported:
         arguments, core = (adoption_of(handle), max_hold_of(max_hold)), self._core()
-        return holding(core, partial(core.adopt, *arguments, self._defaults.get("owner")), wrap)
+        fields = {"owner": self._defaults["owner"]} if "owner" in self._defaults else {}
+        operation = holding(core, partial(core.adopt, *arguments, fields), wrap)
+        return reported(operation, "adoption", [arguments[0].name], fields)
 
     def _open_session(self, wrap: Wrap, ttl: Seconds | None, owner: str | None) -> Operation:
         fields, core = _defaults_of(self._defaults, ttl, owner), self._core()

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import inspect
 import weakref
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 from types import FrameType
 from typing import Any
@@ -75,7 +75,17 @@ class Exit:
 class Blocks[H]:
     """A context manager that several threads or tasks may be inside at once."""
 
-    def __init__(self, acquire: Callable[..., Any], *, takes_entry: bool = False) -> None:
+    def __init__(
+        self,
+        acquire: Callable[..., Any],
+        *,
+        takes_entry: bool = False,
+        kind: str = "",
+        names: Sequence[str] = (),
+    ) -> None:
+        """A block has a span if it has a `kind`."""
+        self._kind = kind
+        self._names = names
         self._acquire = acquire
         self._takes_entry = takes_entry
         self._direct: DirectCalls[Entry] = DirectCalls()

@@ -81,6 +81,8 @@ class Claim:
     instead_of_release: Work[None] | None = None
     # Unlike the listeners, these are also called after a release or a detach.
     on_end: tuple[Callable[[], None], ...] = ()
+    # Set while metrics are recorded. It may block, so the runtime's thread must not call it.
+    report_end: Callable[[], None] | None = None
     # With the offset of the wall clock. It is one attribute, so that other threads read a matching pair.
     _deadline: tuple[float, float]
     # False once it shares the deadline of its session.

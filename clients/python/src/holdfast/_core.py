@@ -71,7 +71,7 @@ class Core:
             request = request | {"sessionId": next(self._tokens)}
         raise UnavailableError("The session was opened, but its TTL had passed when the response came")
 
-    async def adopt(self, handle: Adoption, max_hold: float, owner: str | None) -> Claim:
+    async def adopt(self, handle: Adoption, max_hold: float, fields: Message) -> Claim:
         """Exchanges the handle's token for a new one, so that only one adopter wins."""
         token, give_up_at = next(self._tokens), now() + self.connection.timeout
         request: Message = {
@@ -79,11 +79,10 @@ class Core:
             "name": handle.name,
             "lockToken": handle.token,
             "newLockToken": token,
+            **fields,
         }
         if handle.ttl_ms is not None:
             request["ttlMs"] = handle.ttl_ms
-        if owner is not None:
-            request["owner"] = owner
         may_hold = False
         try:
             while now() < give_up_at:

@@ -21,6 +21,7 @@ from ._options import Seconds, boolean_of, change_of, keep_ms_of, seconds_of
 from ._scopes import is_entered_by_with
 from ._session import BoundClaim, SessionClaim
 from ._stop import Stop, is_stopped
+from ._telemetry import WorkSpan
 from ._values import Handle, Message
 from ._work import mark_returned
 
@@ -90,6 +91,8 @@ class Held:
 
     # The event that cancels the campaign or firing which holds this lock.
     _stop: Stop | None = None
+    # The span of the block that has acquired this lock.
+    _span: WorkSpan | None = None
 
     def __init__(self, claims: Sequence[Claim]) -> None:
         self._claims = claims
@@ -145,6 +148,11 @@ class Held:
         runtime = self._claims[0].runtime
         work = self._claims[0].release if len(self._claims) == 1 else partial(release_all, self._claims)
         return [] if runtime.is_inherited else [Operation(runtime, work, None, self._upkeep())]
+
+    def _report_ends(self) -> None:
+        for claim in self._claims:
+            if claim.report_end is not None:
+                claim.report_end()
 
     def _upkeep(self) -> Topic:
         return Topic([claim.name for claim in self._claims], is_upkeep=True)

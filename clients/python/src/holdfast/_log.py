@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections import deque
-from contextlib import suppress
+from functools import partial
 from typing import Any
 
 from . import _limits as limits
+from ._background import Background
 from ._threads import Starter
 
 _logger = logging.getLogger("holdfast")
@@ -18,12 +18,13 @@ class Log:
     """Takes messages on the runtime's thread, and passes them to the logger `holdfast` on another."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop, start: Starter) -> None:
-        self._loop = loop
-        self._start = start
-        self._queue: deque[tuple[int, str, bool]] = deque()
+        self._writer = Background(loop, start, self._written)
         self._dropped = 0
-        self.is_writing = False
         self.for_websockets: logging.Logger = _LibraryLogger(self)
+
+    @property
+    def is_writing(self) -> bool:
+        return self._writer.is_running
 
     def warning(self, message: str) -> None:
         """Reaches stderr even if the program has not set up logging."""
@@ -37,34 +38,21 @@ class Log:
         # Not `isEnabledFor`, which may wait for the logging module's mutex.
         if level < _logger.getEffectiveLevel():
             return
-        if len(self._queue) < limits.LOG_QUEUE_MAX:
-            self._queue.append((level, message, needs_handler))
+        if len(self._writer.queue) < limits.LOG_QUEUE_MAX:
+            self._writer.add(partial(_write, level, message, needs_handler))
         else:
             self._dropped += 1
-        self._start_writing()
-
-    def _start_writing(self) -> None:
-        if self._queue and not self.is_writing:
-            # No thread can start while the interpreter exits, or at the system's limit.
-            with suppress(RuntimeError):
-                self._start(self._write)
-                self.is_writing = True
-
-    def _write(self) -> None:
-        try:
-            while self._queue:
-                level, message, needs_handler = self._queue.popleft()
-                if not needs_handler or _logger.hasHandlers():
-                    _logger.log(level, message)
-        finally:
-            self._loop.call_soon_threadsafe(self._written)
+            self._writer.start()
 
     def _written(self) -> None:
-        self.is_writing = False
         dropped, self._dropped = self._dropped, 0
         if dropped:
             self.warning(f"Holdfast dropped {dropped} log messages, because a log handler was too slow")
-        self._start_writing()
+
+
+def _write(level: int, message: str, needs_handler: bool) -> None:
+    if not needs_handler or _logger.hasHandlers():
+        _logger.log(level, message)
 
 
 class _LibraryLogger(logging.Logger):

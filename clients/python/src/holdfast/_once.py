@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from functools import partial
 
 from . import _limits as limits
-from ._base import BaseClient, Operation, Wrap, holding
+from ._base import BaseClient, Operation, Reported, Wrap, holding, reported
 from ._blocks import Entry
 from ._call import Call
 from ._claim import Claim
@@ -22,6 +22,7 @@ from ._job import Work
 from ._loop import now
 from ._options import LockOptions, name_of, params_of, seconds_of, string_of
 from ._stop import Stop, StoppedError, checked_stop, is_stopped, until_stopped
+from ._telemetry import WorkSpan
 from ._work import Returned, check_work, is_generator
 
 
@@ -38,8 +39,10 @@ class OnceResult[R]:
         return self.ran
 
 
-class _DoneError(Exception):
+class _DoneError(HoldfastError):
     """Skips the block of a firing that another caller has run."""
+
+    code = "already_succeeded"
 
 
 class _Latch:
@@ -79,17 +82,30 @@ class Firing[R]:
         self.returned: Returned[R] = Returned()
         self.result: OnceResult[R] = OnceResult(ran=False)
         self._failure: HoldfastError | None = None
+        self._span: WorkSpan | None = None
 
-    def turn(self, wrap: Wrap, entry: Entry) -> Operation:
+    def turn(self, wrap: Wrap, entry: Entry) -> Operation | Reported:
         """Its result is the job's lock. If the firing is done, it raises an error that `attempt` catches."""
         work: Work[Claim] = partial(self._await_turn, entry)
         if self._stop is not None:
             work = partial(until_stopped, work, self._stop, self._core.runtime.loop)
-        return holding(self._core, work, wrap, entry=entry, names=[self._name])
+        operation = holding(self._core, work, wrap, entry=entry, names=[self._name])
+        return reported(operation, "firing", [self._name], self._params.fields)
 
     @contextmanager
     def attempt(self) -> Iterator[None]:
         """Encloses the block of the job's lock, and raises unless the firing is done afterwards."""
+        span = self._span = WorkSpan.start("firing", [self._name], self._params.fields["firing"])
+        try:
+            yield from self._attempt()
+        except BaseException as error:
+            if span is not None:
+                span.end(error)
+            raise
+        if span is not None:
+            span.end(None)
+
+    def _attempt(self) -> Iterator[None]:
         try:
             with self.returned:
                 yield
@@ -138,6 +154,8 @@ class Firing[R]:
                 raise _DoneError from None
             raise
         claim.outcome = "failed"
+        if self._span is not None:
+            self._span.has_begun = True
         claim.keeper.add_firing(claim, self._thread)
         return claim
 

@@ -20,6 +20,7 @@ from typing import Any, Protocol
 
 from . import _limits as limits
 from . import _uwsgi
+from ._background import Background
 from ._errors import UnavailableError
 from ._job import Job, Work, in_task
 from ._log import Log
@@ -46,6 +47,9 @@ class Runtime:
         self.loop = Loop()
         self.start_user_code = starter_for_user_code()
         self.log = Log(self.loop, self.start_user_code)
+        # The ends of claims, for the program's meter. A meter that blocks also blocks new acquires, so the
+        # queue is no longer than the number of claims.
+        self.reports = Background(self.loop, self.start_user_code)
         self.active: set[Active] = set()
         self._mailbox = RuntimeMailbox(self.loop)
         self.defer = self._mailbox.defer

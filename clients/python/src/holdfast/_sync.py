@@ -20,6 +20,7 @@ from ._naming import Naming, namer_of
 from ._once import Firing, OnceResult
 from ._options import LockOptions, Seconds, name_of, names_of
 from ._stop import Stop, StoppedError, is_stopped, with_stop
+from ._telemetry import WorkSpan
 from ._threads import new_waiter
 from ._values import Handle, LockState, state_of
 from ._watch import Watch
@@ -73,6 +74,8 @@ class _Blocking(Held):
         except HoldfastError:
             if not self._is_lost():
                 raise
+        finally:
+            self._report_ends()
         if loss := self._loss():
             raise loss
 
@@ -146,7 +149,14 @@ def _leave[H: _Blocking](
     entry.has_failed = error is not None
     entry.is_left = True
     for held in context._take(entry):
-        held.__exit__(kind, error, traceback)
+        try:
+            held.__exit__(kind, error, traceback)
+        except BaseException as raised:
+            if held._span is not None:
+                held._span.end(raised)
+            raise
+        if held._span is not None:
+            held._span.end(error)
 
 
 class LockContext[H: _Blocking](Blocks[H]):
@@ -167,13 +177,18 @@ class LockContext[H: _Blocking](Blocks[H]):
     def __enter__(self) -> H:
         looked_up = self._looked_up(inspect.currentframe())
         entry = looked_up or Entry()
+        span = WorkSpan.start(self._kind, self._names)
         try:
             held: H = self._acquire_for(entry)
+            if span is not None:
+                held._span, span.has_begun = span, True
             entry.held = held
             if looked_up is None:
                 self._direct.enter(entry)
-        except BaseException:
+        except BaseException as error:
             entry.has_failed = entry.is_left = True
+            if span is not None:
+                span.end(error)
             raise
         return held
 
@@ -212,7 +227,8 @@ class _Locks(Acquirer):
     def lock(self, name: str, **options: Unpack[LockOptions]) -> LockContext[Lock]:
         """Returns a context manager and decorator that acquires the lock and releases it."""
         check_not_decorated(name)
-        return LockContext(partial(self.acquire, name, **options), takes_entry=True)
+        kind = "" if "_standby" in options else "lock"
+        return LockContext(partial(self.acquire, name, **options), takes_entry=True, kind=kind, names=(name,))
 
     def locked[**P, R](
         self, name: Naming, **options: Unpack[LockOptions]
@@ -242,7 +258,10 @@ class _Locks(Acquirer):
 
     def lock_all(self, names: Iterable[str], **options: Unpack[LockOptions]) -> LockContext[LockGroup]:
         """Like `lock`, with `acquire_all`."""
-        return LockContext(partial(self.acquire_all, names_of(names), **options), takes_entry=True)
+        names = names_of(names)
+        return LockContext(
+            partial(self.acquire_all, names, **options), takes_entry=True, kind="group", names=names
+        )
 
     def elect(self, name: str, **options: Unpack[LockOptions]) -> LockContext[Lock]:
         """Like `lock`, but waits without a limit by default. The block is one leadership."""
