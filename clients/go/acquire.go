@@ -17,7 +17,7 @@ func (c *Client) Acquire(ctx context.Context, name string, options ...AcquireOpt
 	if err != nil {
 		return nil, err
 	}
-	return c.claim(ctx, c.newAcquire(name, p))
+	return c.acquireOne(ctx, name, p)
 }
 
 // TryAcquire is like [Client.Acquire], but returns false instead of [ErrLockHeld].

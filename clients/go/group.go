@@ -40,6 +40,13 @@ func (c *Client) AcquireAll(ctx context.Context, names []string, options ...Acqu
 	if err != nil {
 		return nil, err
 	}
+	if c.conn.observer != nil {
+		return c.observeGroup(ctx, names, sorted, p)
+	}
+	return c.acquireGroup(ctx, names, sorted, p)
+}
+
+func (c *Client) acquireGroup(ctx context.Context, names, sorted []string, p params) (_ *Group, err error) {
 	g := &groupAcquiring{client: c, params: p, names: sorted, locks: make([]*Lock, len(names))}
 	if p.wait > 0 {
 		err = g.inOrder(ctx)
@@ -165,6 +172,7 @@ func (g *Group) Err() error {
 
 // Release releases all locks like [Lock.Release], and returns the first error.
 func (g *Group) Release(ctx context.Context) error {
+	defer g.reportEnds()
 	return awaitRelease(ctx, g.beginRelease(0)...)
 }
 
@@ -173,7 +181,14 @@ func (g *Group) Keep(ctx context.Context, keep time.Duration) error {
 	if err := g.locks[0].checkKeep(keep); err != nil {
 		return err
 	}
+	defer g.reportEnds()
 	return awaitRelease(ctx, g.beginRelease(keep)...)
+}
+
+func (g *Group) reportEnds() {
+	for _, lock := range g.locks {
+		lock.reportEnd()
+	}
 }
 
 func (g *Group) beginRelease(keep time.Duration) []<-chan *Error {

@@ -78,6 +78,11 @@ func (c *Client) adopt(ctx context.Context, handle Handle, options ...AcquireOpt
 	}
 	r := request{Op: "adopt", Name: handle.Name, LockToken: handle.LockToken, NewLockToken: newToken(), TTLMs: handle.TTLMs}
 	r.Owner, r.hasOwner = p.Owner, p.hasOwner
-	k := call{request: r, giveUpAt: time.Now().Add(c.conn.timeout)}
-	return c.claim(ctx, &acquiring{call: k, maxHold: p.maxHold})
+	create := func() *acquiring {
+		return &acquiring{request: r, giveUpAt: time.Now().Add(c.conn.timeout), maxHold: p.maxHold}
+	}
+	if c.conn.observer == nil {
+		return c.claim(ctx, create())
+	}
+	return c.observeOne(ctx, Subject{Kind: "adoption", Names: []string{r.Name}}, create)
 }

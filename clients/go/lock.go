@@ -19,6 +19,7 @@ type Lock struct {
 	session      *Lock // nil if the lock renews itself
 	grantedAt    time.Time
 	renewUntil   time.Time // the end of MaxHold; zero: none
+	hold         *hold     // nil without an observer
 	hasLockDelay bool
 	isFiring     bool
 	isLeadership bool
@@ -113,6 +114,7 @@ func (l *Lock) err() error {
 // It also works with a context that has ended: it then waits for half a second at most. A release that
 // gets no response goes on in the background.
 func (l *Lock) Release(ctx context.Context) error {
+	defer l.reportEnd()
 	return awaitRelease(ctx, l.beginRelease(0))
 }
 
@@ -125,6 +127,7 @@ func (l *Lock) Keep(ctx context.Context, keep time.Duration) error {
 	if err := l.checkKeep(keep); err != nil {
 		return err
 	}
+	defer l.reportEnd()
 	return awaitRelease(ctx, l.beginRelease(keep))
 }
 

@@ -38,13 +38,15 @@ func (c *Client) Once(ctx context.Context, name, key string, work func(context.C
 	if err != nil {
 		return false, err
 	}
-	lock, err := c.claim(ctx, c.newAcquire(name, p))
+	lock, err := c.acquireOne(ctx, name, p)
 	if e := (*Error)(nil); errors.As(err, &e) && e.Code == "already_succeeded" {
 		return false, nil
 	}
 	if err != nil {
 		return false, err
 	}
+	// If work panics, ran is still false.
+	defer func() { lock.reportFiring(ran, err) }()
 	// If this release fails, it goes on in the background. After recordSuccess it does nothing.
 	defer lock.Release(ctx)
 	// The lock stays held after ctx has ended, so that the next caller does not start while this one stops.

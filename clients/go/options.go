@@ -159,8 +159,11 @@ type settings struct {
 	timeout       time.Duration
 	log           logQueue
 	defaults      params
+	observer      Observer // may be nil
 	continueAfter time.Duration
 	lookUp        func(context.Context, string) ([]net.IPAddr, error)
+
+	hasObserverPanicked atomic.Bool
 
 	// Of the last successful handshake. The header is dropped when a server rejects a token.
 	lastHeader  atomic.Pointer[http.Header]

@@ -36,6 +36,7 @@ type request struct {
 	Reason       string          `json:"reason,omitempty"`
 	Prefix       string          `json:"prefix,omitempty"`
 	Cursor       string          `json:"cursor,omitempty"`
+	Traceparent  string          `json:"traceparent,omitempty"`
 
 	hasOwner bool // the caller has set Owner, even if to ""
 }

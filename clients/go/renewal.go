@@ -138,6 +138,9 @@ func (l *Lock) signal(reason string) {
 		l.cancel(nil)
 	}
 	l.inGroup.update()
+	if l.hold != nil {
+		l.holdEnded()
+	}
 }
 
 // end also stops the renewals.

@@ -16,6 +16,7 @@ import {
   staticcheckMissing,
 } from './toolchains.ts';
 
+const GO_TELEMETRY = join(GO_CLIENT, 'otelholdfast');
 const OTHER_CODE = [import.meta.dirname, join(ROOT, 'bench/alternatives/clients')];
 
 describe.skipIf(pythonMissing)('Python', () => {
@@ -33,11 +34,13 @@ describe.skipIf(pythonMissing)('Python', () => {
 describe.skipIf(goMissing)('Go', () => {
   test('gofmt and go vet', async () => {
     expect(await run(ROOT, ['gofmt', '-l', GO_CLIENT, ...OTHER_CODE])).toBe('');
-    for (const module of [GO_CLIENT, join(DRIVERS, 'go')]) await run(module, ['go', 'vet', './...']);
+    for (const module of [GO_CLIENT, GO_TELEMETRY, join(DRIVERS, 'go'), join(DRIVERS, 'go/telemetry')])
+      await run(module, ['go', 'vet', './...']);
   });
 
   test.skipIf(staticcheckMissing)('staticcheck', async () => {
-    await run(GO_CLIENT, [process.env['HOLDFAST_STATICCHECK']!, './...']);
+    for (const module of [GO_CLIENT, GO_TELEMETRY])
+      await run(module, [process.env['HOLDFAST_STATICCHECK']!, './...']);
   });
 });
 
