@@ -20,6 +20,7 @@ const COPIES = {
   'bench/alternatives/clients/java/pom.xml': MAVEN,
   'clients/go/version.go': /Version = "/,
   'clients/java/holdfast-client/pom.xml': MAVEN,
+  'clients/java/holdfast-opentelemetry/pom.xml': MAVEN,
   'clients/java/holdfast-shedlock/pom.xml': MAVEN,
   'clients/java/holdfast-spring-integration/pom.xml': MAVEN,
   'clients/java/pom.xml': MAVEN,
@@ -34,6 +35,7 @@ const COPIES = {
   'docs/operating/upgrading.md': ARTIFACT,
   'package-lock.json': /"name": "holdfast",\s*"version": "/,
   'test/conformance/drivers/java/pom.xml': MAVEN,
+  'test/conformance/drivers/java/telemetry/pom.xml': MAVEN,
 };
 
 /** @param {string} message */

@@ -9,6 +9,7 @@
 
   <modules>
     <module>holdfast-client</module>
+    <module>holdfast-opentelemetry</module>
     <module>holdfast-shedlock</module>
     <module>holdfast-spring-integration</module>
   </modules>
@@ -87,11 +88,12 @@
   </build>
 
   <profiles>
-    <!-- Adds the conformance driver and the benchmark, and writes each module's class path. -->
+    <!-- Adds the conformance drivers and the benchmark, and writes each module's class path. -->
     <profile>
       <id>programs</id>
       <modules>
         <module>../../test/conformance/drivers/java</module>
+        <module>../../test/conformance/drivers/java/telemetry</module>
         <module>../../bench/alternatives/clients/java</module>
       </modules>
       <build>

@@ -10,6 +10,7 @@ import { cachedInPlace } from './sources.ts';
 import { ROOT } from '../holdfast.ts';
 
 export const JAVA_DRIVER = 'test/conformance/drivers/java';
+export const JAVA_PLAYER = `${JAVA_DRIVER}/telemetry`;
 export const JAVA_LOAD = 'bench/alternatives/clients/java';
 export const MAVEN_FLAGS = ['--batch-mode', '--no-transfer-progress', '-f', 'clients/java', '-Pprograms'];
 /** A JVM that starts quickly and uses little CPU time. */

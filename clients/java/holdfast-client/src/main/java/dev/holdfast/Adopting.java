@@ -1,6 +1,8 @@
 package dev.holdfast;
 
 import dev.holdfast.internal.Limits;
+import java.util.List;
+import java.util.Map;
 import java.util.UUID;
 
 /**
@@ -15,18 +17,31 @@ final class Adopting {
   private final Thread caller = Thread.currentThread();
   private final Outcome<HeldLock> outcome;
 
-  Adopting(Keeper keeper, Handle handle, long maxHoldMs) {
+  static HeldLock adopt(Keeper keeper, Handle handle, long maxHoldMs) {
+    Settings settings = keeper.connection.settings;
+    Map<String, Object> fields = settings.fieldsWithTtl(handle.ttlMs);
+    if (settings.observer() == null) {
+      return new Adopting(keeper, handle, maxHoldMs, fields).await();
+    }
+    return Report.acquire(
+        keeper.connection,
+        new Observer.Subject("adoption", List.of(handle.name), null),
+        fields,
+        traced -> new Adopting(keeper, handle, maxHoldMs, traced).await());
+  }
+
+  private Adopting(Keeper keeper, Handle handle, long maxHoldMs, Map<String, Object> fields) {
     this.maxHoldMs = maxHoldMs;
     this.keeper = keeper;
     grant = new Grant(keeper.connection, handle.name, UUID.randomUUID().toString());
     call = new Call("adopt", handle.name, handle.lockToken, keeper.connection.settings.timeoutMs());
-    call.fields = keeper.connection.settings.fieldsWithTtl(handle.ttlMs);
+    call.fields = fields;
     call.fields.put("newLockToken", grant.token);
     call.handler = this::done;
     outcome = new Outcome<>(call.giveUpAt);
   }
 
-  HeldLock await() {
+  private HeldLock await() {
     return keeper.connection.await(call, outcome, () -> keeper.connection.submit(call));
   }
 

@@ -17,8 +17,8 @@ import java.util.function.BiConsumer;
  *   └─ the client closes ─► lost, but still renewed for as long as it is in use
  * </pre>
  *
- * Any thread may call {@link #msLeft}, {@link #error}, {@link #loss}, {@link #drop} and {@link
- * #addObservers}. The other methods run on the event loop.
+ * Any thread may call {@link #msLeft}, {@link #error}, {@link #loss}, {@link #drop}, {@link
+ * #addObservers}, {@link #reportTo} and {@link #outcome}. The other methods run on the event loop.
  */
 final class Claim {
   private record End(String reason, HoldfastException cause) {}
@@ -41,6 +41,9 @@ final class Claim {
 
   /** Whether a re-entrant lock holds the claim, and is sure to release it. */
   volatile boolean isInBlock;
+
+  /** Null unless the client has an observer. */
+  volatile Report.Hold hold;
 
   private volatile boolean isDropped;
   private final Connection connection;
@@ -131,6 +134,23 @@ final class Claim {
     } else if (!followsSession) {
       claims.setDeadline(this, deadline);
     }
+  }
+
+  void reportTo(Report.Hold given) {
+    hold = given;
+    if (end.get() != null) {
+      given.ended();
+    }
+  }
+
+  /** Says how the claim has ended. A release whose task has not run yet counts as done. */
+  String outcome() {
+    String reason = end.get() == null ? RELEASED.reason() : end.get().reason();
+    // A lock that ends with its session shares its fate, so it is no loss if the program has ended
+    // the session.
+    boolean hasFollowed =
+        reason.equals("session_ended") && session != null && session.end.get() != null;
+    return hasFollowed ? session.outcome() : reason;
   }
 
   void addObservers(LossObservers more) {
@@ -389,6 +409,9 @@ final class Claim {
     }
     if (isFirst && isObserved && !isLost()) {
       observers.forEach(one -> one.ended.signal());
+    }
+    if (isFirst && hold != null) {
+      hold.ended();
     }
     return isFirst;
   }

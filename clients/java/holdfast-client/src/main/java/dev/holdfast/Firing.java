@@ -2,6 +2,7 @@ package dev.holdfast;
 
 import static dev.holdfast.internal.EventLoop.now;
 
+import java.util.List;
 import java.util.concurrent.CompletableFuture;
 
 /**
@@ -46,29 +47,42 @@ final class Firing {
   private <E extends Exception> boolean takeTurn(CompletableFuture<?> stop, Job<E> job) throws E {
     long waitUntil = now() + params.waitMs();
     while (true) {
-      Claim claim = acquireUnlessDone(Math.max(0, waitUntil - now()));
-      if (claim == null) {
+      HeldLock lock = acquireUnlessDone(params.withWait(Math.max(0, waitUntil - now())));
+      if (lock == null) {
         return false;
       }
-      var lock = new HeldLock(claim);
+      Claim claim = lock.claim;
+      String outcome = "failed";
       try {
         // After a pause of this process, the lock may be gone before the job has begun.
         if (claim.msLeft() > 0) {
           claim.grant.outcome = "failed";
           runToItsEnd(stop, job, lock);
+          outcome = "not_recorded";
           recordSuccess(lock);
+          outcome = "completed";
           return true;
         }
       } finally {
         release(lock);
+        if (claim.hold != null) {
+          claim.hold.report().done(claim.loss() == null ? outcome : "lock_lost");
+        }
       }
     }
   }
 
   /** Returns null if the firing has succeeded. */
-  private Claim acquireUnlessDone(long waitMs) {
+  private HeldLock acquireUnlessDone(Params given) {
     try {
-      return keeper.acquiring(name, params.withWait(waitMs)).await();
+      if (keeper.connection.settings.observer() == null) {
+        return keeper.acquire(name, given, HeldLock::new);
+      }
+      return Report.acquire(
+          keeper.connection,
+          new Observer.Subject("firing", List.of(name), (String) given.fields().get("firing")),
+          given.fields(),
+          fields -> keeper.acquire(name, given.withFields(fields), HeldLock::new));
     } catch (HoldfastException e) {
       if (e.code().equals("already_succeeded")) {
         return null;
@@ -81,7 +95,7 @@ final class Firing {
   private static <E extends Exception> void runToItsEnd(
       CompletableFuture<?> stop, Job<E> job, HeldLock lock) throws E {
     var jobs = InterruptScope.JOBS.get();
-    try {
+    try (var scope = lock.makeCurrent()) {
       lock.jobThread = Thread.currentThread();
       jobs.add(lock);
       if (stop.isDone() || lock.isCancelled()) {

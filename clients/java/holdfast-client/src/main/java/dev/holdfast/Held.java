@@ -68,6 +68,26 @@ public abstract class Held implements AutoCloseable {
     return new InterruptScope(lost());
   }
 
+  /**
+   * Makes the span of this lock the parent of the spans that the current thread starts, until the
+   * returned scope is closed. It does nothing unless the client has an {@link Observer}.
+   *
+   * <pre>{@code
+   * try (var lock = client.lock("export").acquire();
+   *     var scope = lock.makeCurrent()) {
+   *   export();
+   * }
+   * }</pre>
+   */
+  public SpanScope makeCurrent() {
+    Report.Hold hold = claims.all.getFirst().hold;
+    return hold == null ? SpanScope.NONE : hold.report().makeCurrent();
+  }
+
+  List<Claim> claims() {
+    return claims.all;
+  }
+
   /** Returns for how long it can be trusted without another renewal, or zero. */
   public Duration remaining() {
     claims.observe();
@@ -107,12 +127,20 @@ public abstract class Held implements AutoCloseable {
   }
 
   private void end(long keepMs) {
+    boolean isReported = claims.all.get(0).hold != null;
     try {
+      if (isReported) {
+        claims.all.forEach(claim -> claim.hold.isReleasedByHolder = true);
+      }
       completeEnded();
       awaitAll(beginRelease(claims.all, keepMs));
     } catch (OutOfMemoryError e) {
       drop(claims.all);
       throw e;
+    } finally {
+      if (isReported) {
+        claims.all.forEach(claim -> claim.hold.reportEnd());
+      }
     }
   }
 
@@ -151,7 +179,7 @@ public abstract class Held implements AutoCloseable {
   }
 
   /** Has the next tick release the claims. It needs no memory, which an iterator would. */
-  private static void drop(List<Claim> claims) {
+  static void drop(List<Claim> claims) {
     for (int i = 0; i < claims.size(); i++) {
       claims.get(i).drop();
     }

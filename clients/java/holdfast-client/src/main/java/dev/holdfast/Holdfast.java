@@ -95,12 +95,12 @@ public final class Holdfast implements AutoCloseable {
    * @throws LockLostException if the lock has ended, or another adopter came first
    */
   public HeldLock adopt(Handle handle) {
-    return new Adopting(keeper, handle, Limits.FOREVER_MS).await();
+    return Adopting.adopt(keeper, handle, Limits.FOREVER_MS);
   }
 
   /** Like {@link #adopt(Handle)}, with a {@link LockRequest#maxHold} that counts from this call. */
   public HeldLock adopt(Handle handle, Duration maxHold) {
-    return new Adopting(keeper, handle, Checks.maxHold(maxHold)).await();
+    return Adopting.adopt(keeper, handle, Checks.maxHold(maxHold));
   }
 
   /** Reads the current state of a lock. */
@@ -243,6 +243,7 @@ public final class Holdfast implements AutoCloseable {
     private long ttlMs = Limits.TTL_DEFAULT_MS;
     private String owner;
     private String clusterId = "";
+    private Observer observer;
 
     /** Tests can't wait for minutes. */
     long continueAfterMs = Limits.CONTINUE_AFTER_MS;
@@ -315,6 +316,12 @@ public final class Holdfast implements AutoCloseable {
       return this;
     }
 
+    /** Reports the client's acquires, and how their locks end, as HoldfastTelemetry does. */
+    public Builder observer(Observer observer) {
+      this.observer = requireNonNull(observer, "observer");
+      return this;
+    }
+
     /** See {@link Holdfast#connect}. */
     public Holdfast connect() {
       requireJson();
@@ -322,7 +329,15 @@ public final class Holdfast implements AutoCloseable {
       ProcessOwner.fromEnvironment();
       return new Holdfast(
           new Settings(
-              endpoints, credentials, tls, timeoutMs, ttlMs, owner, clusterId, continueAfterMs));
+              endpoints,
+              credentials,
+              tls,
+              timeoutMs,
+              ttlMs,
+              owner,
+              clusterId,
+              observer,
+              continueAfterMs));
     }
 
     /** On the client's own threads, a missing library would look like a silent server. */

@@ -12,6 +12,7 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.function.Function;
 
 /**
  * An exclusive lock for a fixed time, without renewal or a loss signal.
@@ -28,6 +29,12 @@ public final class Lease {
   private final Grant grant;
   private final Connection connection;
   private final long fencingToken;
+
+  /** Null unless the client has an observer. */
+  private volatile Report.Hold hold;
+
+  /** How the holder's time has ended, or null. */
+  private volatile String ending;
 
   // These belong to the event loop.
   private long endsAt;
@@ -60,10 +67,14 @@ public final class Lease {
     var fields = connection.settings.fieldsWithTtl(Math.max(durationMs, Limits.TTL_MIN_MS));
     Acquiring.Factory<Lease> factory =
         (grant, sentAt, response) -> new Lease(keeper, grant, response, durationMs);
+    Checks.name(name);
+    Function<Map<String, Object>, Lease> acquire =
+        given -> new Acquiring<>(keeper, name, given, 0, null, factory, Lease::expire).await();
     try {
       return Optional.of(
-          new Acquiring<>(keeper, Checks.name(name), fields, 0, null, factory, Lease::expire)
-              .await());
+          connection.settings.observer() == null
+              ? acquire.apply(fields)
+              : Report.acquireLease(connection, name, fields, acquire));
     } catch (LockHeldException e) {
       return Optional.empty();
     }
@@ -72,6 +83,11 @@ public final class Lease {
   /** See {@link HeldLock#fencingToken}. */
   public long fencingToken() {
     return fencingToken;
+  }
+
+  /** See {@link Held#makeCurrent}. */
+  public SpanScope makeCurrent() {
+    return hold == null ? SpanScope.NONE : hold.report().makeCurrent();
   }
 
   /**
@@ -111,8 +127,17 @@ public final class Lease {
     long time = now() + millisOf(duration);
     var outcome = new Outcome<Boolean>(connection.settings.giveUpAt());
     Runnable task = () -> unlock(time, outcome);
+    if (hold != null) {
+      hold.isReleasedByHolder = true;
+    }
     connection.loop.post(task, task);
-    return outcome.await();
+    try {
+      return outcome.await();
+    } finally {
+      if (hold != null) {
+        hold.reportEnd();
+      }
+    }
   }
 
   /**
@@ -134,6 +159,26 @@ public final class Lease {
       outcome.await();
     } catch (UnavailableException stalled) {
       connection.warn("The JVM's exit may not wait for a lease: " + stalled.getMessage());
+    }
+  }
+
+  void reportTo(Report.Hold given) {
+    hold = given;
+    if (ending != null) {
+      given.ended();
+    }
+  }
+
+  String outcome() {
+    return ending == null ? "released" : ending;
+  }
+
+  private void endAs(String how) {
+    if (ending == null) {
+      ending = how;
+      if (hold != null) {
+        hold.ended();
+      }
     }
   }
 
@@ -214,8 +259,14 @@ public final class Lease {
     endAt(Math.min(endsAt, time));
     unlocking.start(
         isReleased ? 0 : endsAt,
-        (wasGone, error) -> outcome.settle(wasHeld && !wasGone, wasHeld ? error : null));
+        (wasGone, error) -> {
+          if (wasHeld && wasGone) {
+            ending = "not_held";
+          }
+          outcome.settle(wasHeld && !wasGone, wasHeld ? error : null);
+        });
     keeper.leases.remove(this);
+    endAs(wasHeld ? "released" : "expired");
   }
 
   private void expire() {
@@ -227,6 +278,7 @@ public final class Lease {
     } else {
       grant.abandon(Limits.RELEASE_RETRY_MS);
     }
+    endAs("expired");
   }
 
   private void endAt(long time) {

@@ -25,6 +25,8 @@ public final class LockRequest<T extends Held> {
 
     T acquire(Params params);
 
+    Observer.Subject subject(Params params);
+
     default HoldfastLock asLock(LockRequest<T> request) {
       throw badRequest("asLock needs a single lock, not a group");
     }
@@ -38,6 +40,12 @@ public final class LockRequest<T extends Held> {
     @Override
     public HeldLock acquire(Params params) {
       return keeper.acquire(name, params, HeldLock::new);
+    }
+
+    @Override
+    public Observer.Subject subject(Params params) {
+      String kind = params.fields().containsKey("standby") ? "leadership" : "lock";
+      return new Observer.Subject(kind, List.of(name), null);
     }
 
     @Override
@@ -55,6 +63,12 @@ public final class LockRequest<T extends Held> {
     @Override
     public LockGroup acquire(Params params) {
       return new GroupAcquiring(keeper, names, params).await();
+    }
+
+    @Override
+    public Observer.Subject subject(Params params) {
+      String kind = params.fields().containsKey("standby") ? "leadership" : "group";
+      return new Observer.Subject(kind, names, null);
     }
   }
 
@@ -151,7 +165,19 @@ public final class LockRequest<T extends Held> {
    *     stays
    */
   public T acquire() {
-    return target.acquire(params.waitMs() == UNSET ? params.withWait(0) : params);
+    return acquire(params.waitMs() == UNSET ? params.withWait(0) : params);
+  }
+
+  private T acquire(Params given) {
+    Connection connection = target.keeper().connection;
+    if (connection.settings.observer() == null) {
+      return target.acquire(given);
+    }
+    return Report.acquire(
+        connection,
+        target.subject(given),
+        given.fields(),
+        fields -> target.acquire(given.withFields(fields)));
   }
 
   /** Like {@link #acquire}, but returns nothing if the lock is held. */
@@ -165,7 +191,7 @@ public final class LockRequest<T extends Held> {
 
   /** Like {@link #acquire}, but waits without a limit by default. The lock is a leadership. */
   public T elect() {
-    return target.acquire(with("standby", true).patientParams());
+    return acquire(with("standby", true).patientParams());
   }
 
   /**

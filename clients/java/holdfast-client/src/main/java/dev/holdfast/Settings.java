@@ -11,6 +11,7 @@ import javax.net.ssl.SSLContext;
 /**
  * What {@link Holdfast.Builder} has collected. A null {@code tls} is the JVM's default, and an
  * empty {@code clusterId} is not pinned. A null {@code owner} stands for the {@link ProcessOwner}.
+ * The {@code observer} may be null.
  */
 record Settings(
     List<Endpoint> endpoints,
@@ -20,6 +21,7 @@ record Settings(
     long ttlMs,
     String owner,
     String clusterId,
+    Observer observer,
     long continueAfterMs) {
   /** Returns when a call that begins now times out. */
   long giveUpAt() {

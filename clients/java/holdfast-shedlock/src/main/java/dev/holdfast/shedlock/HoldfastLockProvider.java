@@ -32,6 +32,9 @@ import net.javacrumbs.shedlock.support.LockException;
  * seconds of that interrupt releases its lock: closing the client waits 5 seconds for running jobs,
  * and the JVM's exit waits 10.
  *
+ * <p>If the client reports to OpenTelemetry, the lock's span is current from lock to unlock. Call
+ * both on one thread, as ShedLock's executor does.
+ *
  * <p>Warnings go to SLF4J as "dev.holdfast.shedlock".
  */
 public class HoldfastLockProvider implements ExtensibleLockProvider {
@@ -68,7 +71,7 @@ public class HoldfastLockProvider implements ExtensibleLockProvider {
   private static JobLock begin(
       Lease lease, JobLock.Params params, LockConfiguration configuration) {
     lease.expectRelease();
-    var lock = new JobLock(lease, params);
+    var lock = new JobLock(lease, params, lease.makeCurrent());
     if (!configuration.getLockAtLeastFor().isZero() && params.atLeastLeft().isZero()) {
       lock.warn(
           "was granted after its lockAtLeastFor, so its job may have just run elsewhere", null);

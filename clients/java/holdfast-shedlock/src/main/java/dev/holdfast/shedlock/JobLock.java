@@ -2,6 +2,7 @@ package dev.holdfast.shedlock;
 
 import dev.holdfast.HoldfastException;
 import dev.holdfast.Lease;
+import dev.holdfast.SpanScope;
 import dev.holdfast.internal.Limits;
 import dev.holdfast.internal.Loggers;
 import java.time.Duration;
@@ -20,6 +21,10 @@ import net.javacrumbs.shedlock.support.LockException;
 final class JobLock implements SimpleLock {
   private final Lease lease;
   private final Params params;
+
+  /** Keeps the lease's span current on the job's thread. */
+  private final SpanScope scope;
+
   private volatile boolean isValid = true;
 
   /** A configuration, with the end of lockAtLeastFor on the monotonic clock. */
@@ -45,7 +50,8 @@ final class JobLock implements SimpleLock {
     }
   }
 
-  JobLock(Lease lease, Params params) {
+  JobLock(Lease lease, Params params, SpanScope scope) {
+    this.scope = scope;
     this.lease = lease;
     this.params = params;
   }
@@ -59,6 +65,7 @@ final class JobLock implements SimpleLock {
   public void unlock() {
     checkValid();
     isValid = false;
+    scope.close();
     try {
       if (!lease.releaseIn(params.atLeastLeft())) {
         warn("ended before its job did. Is lockAtMostFor too short?", null);
@@ -84,7 +91,7 @@ final class JobLock implements SimpleLock {
           return Optional.empty();
         }
         isValid = false;
-        return Optional.of(new JobLock(lease, next));
+        return Optional.of(new JobLock(lease, next, scope));
       } catch (HoldfastException e) {
         if (isFirst) {
           warn("is not extended yet, and the client keeps trying until it ends", e);

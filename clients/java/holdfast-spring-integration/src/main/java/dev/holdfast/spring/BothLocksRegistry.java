@@ -3,6 +3,7 @@ package dev.holdfast.spring;
 import static java.util.Objects.requireNonNull;
 
 import dev.holdfast.HeldLock;
+import dev.holdfast.SpanScope;
 import java.time.Duration;
 import org.springframework.beans.factory.DisposableBean;
 import org.springframework.integration.support.locks.DistributedLock;
@@ -20,7 +21,7 @@ import org.springframework.scheduling.TaskScheduler;
  * enters it again, the call throws CannotAcquireLockException. Unlocking releases both locks, and
  * throws if either does.
  */
-public class BothLocksRegistry
+public class BothLocksRegistry extends TracedRegistry
     implements ExpirableLockRegistry<DistributedLock>,
         RenewableLockRegistry<DistributedLock>,
         DisposableBean {
@@ -40,6 +41,11 @@ public class BothLocksRegistry
   /** See {@link HoldfastLockRegistry#held}. It knows nothing of the old lock. */
   public HeldLock held(Object lockKey) {
     return holdfast.held(lockKey);
+  }
+
+  @Override
+  SpanScope makeCurrent(Object key) {
+    return holdfast.makeCurrent(key);
   }
 
   @Override

@@ -4,7 +4,9 @@ import static java.util.Objects.requireNonNull;
 
 import dev.holdfast.HeldLock;
 import dev.holdfast.Holdfast;
+import dev.holdfast.HoldfastLock;
 import dev.holdfast.LockRequest;
+import dev.holdfast.SpanScope;
 import java.time.Duration;
 import java.util.function.UnaryOperator;
 import org.springframework.integration.support.locks.DistributedLock;
@@ -27,7 +29,7 @@ import org.springframework.integration.support.locks.RenewableLockRegistry;
  * <p>A key with a default toString, an unsorted set or map and a Date are rejected, also inside a
  * collection or record. A type that the registry can't judge gets one warning.
  */
-public class HoldfastLockRegistry
+public class HoldfastLockRegistry extends TracedRegistry
     implements ExpirableLockRegistry<DistributedLock>, RenewableLockRegistry<DistributedLock> {
   /**
    * LockRegistryLeaderInitiator notices a loss only at its next heartbeat, by default after up to
@@ -84,6 +86,13 @@ public class HoldfastLockRegistry
   /** Does nothing, because the registry keeps nothing of a lock that is not held. */
   @Override
   public void expireUnusedOlderThan(long age) {}
+
+  @Override
+  SpanScope makeCurrent(Object key) {
+    // A subclass may have obtained another lock for the key.
+    HoldfastLock lock = requestOf(key).asLock();
+    return lock.isLockedByCurrentThread() ? lock.held().makeCurrent() : SpanScope.NONE;
+  }
 
   RegistryLock lockOf(Object key) {
     return new RegistryLock(requestOf(key));
