@@ -4,7 +4,12 @@ import { type ProgramName, provideProgram } from '../../src/cli/dev/programs/tab
 import { providePorcupine } from '../../harness/proofs/porcupine.ts';
 import { LATEST_RELEASE, provideRelease } from '../../harness/servers/release.ts';
 import { installJavaInCi } from '../../harness/servers/programs/apt.ts';
-import { buildJavaProgram, JAVA_DRIVER, provideJdk } from '../../harness/servers/programs/java.ts';
+import {
+  buildJavaProgram,
+  JAVA_DRIVER,
+  JAVA_PLAYER,
+  provideJdk,
+} from '../../harness/servers/programs/java.ts';
 import {
   provideGo,
   provideStaticcheck,
@@ -62,6 +67,7 @@ export const NEEDS: readonly (readonly [paths: RegExp, needs: readonly Need[]])[
   // Without root, these tests are skipped.
   [/\.network\./, process.getuid?.() === 0 ? ['PORCUPINE', ...tools('ip', 'nft')] : []],
   [/(conformance|table)\.clients/, [() => buildJavaProgram(JAVA_DRIVER)]],
+  [/telemetry\.clients/, [() => buildJavaProgram(JAVA_PLAYER)]],
   [/nginx\.etcd|commands\.bench|conformance\.clients/, ['NGINX']],
   [/(python-hosts|frameworks)\.clients/, ['PYTHON_HOSTS']],
   [/schedulers\.clients/, [...tools('supercronic'), provideNodeCron]],

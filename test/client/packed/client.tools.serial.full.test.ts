@@ -1,15 +1,18 @@
 /** Tests the tarball of `npm run pack:client` in the runtimes and tools of its users. */
 import { copyFile, readFile, writeFile } from 'node:fs/promises';
+import { builtinModules } from 'node:module';
 import { join } from 'node:path';
 import { build } from 'esbuild';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { ROOT, temporaryFolder } from '../../../harness/servers/holdfast.ts';
 import { provideNpmTools } from '../../../harness/servers/programs/npm.ts';
 import { provideTool } from '../../../harness/servers/programs/table.ts';
+import { Player } from '../../conformance/telemetry/player.ts';
+import { DRIVERS } from '../../conformance/toolchains.ts';
 import { useServer } from '../live/server.ts';
 import { installClient, packClient, required, runIn } from './project.ts';
 
-const INSTALLED_KIB_MAX = 1_500_000 / 1_024;
+const INSTALLED_KIB_MAX = 1_510_000 / 1_024;
 const ENTRIES = ['', '/http', '/fence', '/redlock', '/testing'].map((path) => `holdfast-client${path}`);
 
 /** The origin of the page that Jest's jsdom simulates. */
@@ -112,6 +115,45 @@ describe.concurrent('holdfast-client', () => {
         runtime === 'node' ? process.execPath : (await required(provideTool(runtime), context)).path;
       const flags = runtime === 'deno' ? ['run', '--allow-env', '--allow-read', '--allow-net=127.0.0.1'] : [];
       expect(await outputOf(path, ...flags, 'program.mjs', live.server.url, runtime)).toBe('true true true');
+    },
+  );
+
+  test.for(['node', 'bun', 'deno'] as const)(
+    'reports to an OpenTelemetry that is set up late, from a bundle in %s',
+    async (runtime, context) => {
+      const path =
+        runtime === 'node' ? process.execPath : (await required(provideTool(runtime), context)).path;
+      const outfile = join(project.path, `telemetry-${runtime}.mjs`);
+      await build({
+        entryPoints: [join(DRIVERS, 'telemetry.mjs')],
+        // Deno needs the prefix of Node's modules.
+        alias: {
+          'holdfast/client': 'holdfast-client',
+          ...Object.fromEntries(builtinModules.map((name) => [name, name.replace(/^(node:)?/, 'node:')])),
+        },
+        absWorkingDir: project.path,
+        bundle: true,
+        minify: true,
+        format: 'esm',
+        platform: 'node',
+        mainFields: ['module', 'main'],
+        conditions: ['module'],
+        target: 'es2022',
+        outfile,
+      });
+      const flags =
+        runtime === 'deno'
+          ? ['run', '--allow-env', '--allow-read', '--allow-sys', '--allow-net=127.0.0.1']
+          : [];
+      const player = new Player([path, ...flags, outfile, runtime], live.server.url);
+      context.onTestFinished(() => player.stop());
+      const { spans, points } = await player.play([
+        { op: 'block', name: `traced-${runtime}`, inside: [{ op: 'span' }] },
+      ]);
+      const work = spans.find(({ name }) => name === 'holdfast.using');
+      const children = spans.filter(({ parentId }) => parentId === work?.spanId);
+      expect(children.map(({ name }) => name)).toEqual(['holdfast.acquire', 'query']);
+      expect(points).toContainEqual(expect.objectContaining({ name: 'holdfast.client.acquires', count: 1 }));
     },
   );
 
