@@ -203,7 +203,7 @@ for each, with the command's "id" if it has one. The response to a command that 
 
   {"command":"open"}                          returns "service", "url" and "apiKey" of a new, empty service
   {"command":"expire","service":1,"name":…}   ends all claims on the lock, as if their TTLs had passed
-  {"command":"startOutage","service":1}       cuts the service's connections, also new ones
+  {"command":"startOutage","service":1}       cuts the service's connections, and lets no new one through
   {"command":"endOutage","service":1}
   {"command":"reset","service":1}             empties the service and ends its outage; the URL and key stay
   {"command":"close","service":1}

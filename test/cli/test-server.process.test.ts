@@ -5,8 +5,9 @@ import { mkdtemp, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { WebSocket } from 'ws';
 import { until } from '../../harness/patience.ts';
-import { ROOT } from '../../harness/servers/holdfast.ts';
+import { pause, ROOT } from '../../harness/servers/holdfast.ts';
 import { Holdfast, type HoldfastOptions } from '../../src/client/index.ts';
 import { VERSION } from '../../src/platform/version.ts';
 import { useFolder } from '../folder.ts';
@@ -63,7 +64,7 @@ describe('a running test server', () => {
     };
     const get = (path: string) => fetch(url + path, { headers: { authorization: `Bearer ${apiKey}` } });
     const expire = async (name: string) => expect(await tell('expire', { name })).toEqual({});
-    return { service, tell, client, get, expire };
+    return { service, url, apiKey, tell, client, get, expire };
   }
 
   test('prints its address, which serves nobody without a key', async () => {
@@ -177,6 +178,19 @@ describe('a running test server', () => {
       await lossOf(expired);
     },
   );
+
+  test('a WebSocket that begins during an outage opens at its end', async () => {
+    const { tell, get, url, apiKey } = await open();
+    await tell('startOutage');
+    const socket = new WebSocket(`${url}/v1/ws`, { headers: { authorization: `Bearer ${apiKey}` } });
+    const opened = once(socket, 'open');
+    await pause(200);
+    await expect(get('/healthz')).rejects.toThrow();
+    expect(socket.readyState).toBe(WebSocket.CONNECTING);
+    await tell('endOutage');
+    await opened;
+    socket.terminate();
+  });
 
   test('a reset empties the service and ends its outage, and a client goes on with its URL and key', async () => {
     const { client, tell, expire } = await open();

@@ -1,12 +1,19 @@
-/** A loopback port that passes connections on to the server, and cuts them during an outage. */
+/**
+ * A loopback port that passes connections on to the server. An outage cuts the open ones, and lets no new one through.
+ *
+ * A WebSocket's handshake is held back instead of cut. Clients keep such an attempt open, so they are back as soon
+ * as the outage ends. After failed attempts they would pause for up to 5 s, and fail the test's next call.
+ */
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 
 const HOST = '127.0.0.1';
+const HANDSHAKE = 'GET /v1/ws';
 
 export class Relay {
   private readonly listener = createServer({ noDelay: true }, (client) => this.accept(client));
   private readonly sockets = new Set<Socket>();
+  private readonly handshakes: Socket[] = [];
   private readonly serverPort: number;
   private isDown = false;
 
@@ -28,6 +35,7 @@ export class Relay {
 
   endOutage(): void {
     this.isDown = false;
+    for (const client of this.handshakes.splice(0)) if (!client.destroyed) this.pass(client);
   }
 
   close(): void {
@@ -36,16 +44,27 @@ export class Relay {
   }
 
   private accept(client: Socket): void {
-    if (this.isDown) return void client.destroy();
-    const server = connect({ host: HOST, port: this.serverPort, noDelay: true });
-    this.forward(client, server);
-    this.forward(server, client);
+    this.track(client);
+    client.once('data', (bytes: Buffer) => {
+      client.pause().unshift(bytes);
+      if (!this.isDown) this.pass(client);
+      else if (bytes.toString('latin1').startsWith(HANDSHAKE)) this.handshakes.push(client);
+      else client.destroy();
+    });
   }
 
-  private forward(from: Socket, to: Socket): void {
-    this.sockets.add(from);
-    from.on('close', () => this.sockets.delete(from));
-    from.on('error', () => to.destroy());
-    from.pipe(to);
+  private pass(client: Socket): void {
+    const server = connect({ host: HOST, port: this.serverPort, noDelay: true });
+    this.track(server);
+    client.on('error', () => server.destroy());
+    server.on('error', () => client.destroy());
+    client.pipe(server).pipe(client);
+  }
+
+  private track(socket: Socket): void {
+    this.sockets.add(socket);
+    socket.on('close', () => this.sockets.delete(socket));
+    // Clients reset the connections that they give up.
+    socket.on('error', () => {});
   }
 }
