@@ -27,6 +27,7 @@ import { ownOrigins } from './platform/config/urls/address.ts';
 import type { Callers } from './platform/config/access/keys.ts';
 import { defaultShards, readShardsFile, type ShardsFile } from './platform/config/shards.ts';
 import { Authenticator } from './api/identity/auth.ts';
+import type { Identity } from './api/identity/identity.ts';
 import { Balancer } from './api/balance/balancer.ts';
 import type { RouteLayout } from './api/transports/sockets/routes-event.ts';
 import { Front } from './api/wiring/front.ts';
@@ -53,6 +54,7 @@ import { activityOf } from './platform/metrics/activity.ts';
 import { ActivityRecorder } from './platform/metrics/activity-recorder.ts';
 import { WorkerCounters } from './platform/metrics/counters.ts';
 import { JobMetrics } from './platform/metrics/jobs.ts';
+import { TimeoutMetrics } from './platform/metrics/timeouts.ts';
 import { Metrics, type MetricsSources } from './platform/metrics/registry.ts';
 import { resourceUses } from './platform/metrics/space.ts';
 import type { ProcessActivity } from './protocol/responses.ts';
@@ -141,6 +143,7 @@ interface Services extends Context {
   readonly gateways: GatewayDirectory;
   readonly finalizer: Finalizer;
   readonly jobs: JobMetrics;
+  readonly timeouts: TimeoutMetrics;
   /** Undefined if tracing is off. */
   readonly traces: Traces | undefined;
   readonly core: FrontCore;
@@ -299,6 +302,7 @@ async function startServices(context: Context, failed: (error: Error) => void): 
     gateways,
     finalizer,
     jobs: new JobMetrics(),
+    timeouts: new TimeoutMetrics(systemClock, log),
     traces,
     core,
     cache,
@@ -371,6 +375,20 @@ function routeLayoutOf({ settings, cluster, core }: Services): RouteLayout | und
   return { process: core.settings.identity.id, hashKey: core.settings.layout.hashKey, places };
 }
 
+/** The last two parts have only the series that the caller may see. */
+async function metricsPage(
+  metrics: Metrics,
+  { jobs, timeouts, auth }: Services,
+  identity: Identity,
+): Promise<string> {
+  const parts = await Promise.all([
+    metrics.metricsText(),
+    jobs.metricsText((namespace, name) => identity.monitorsJob(namespace, name)),
+    timeouts.metricsText((counts) => identity.monitorsPrincipal(counts), auth.lockingPrincipals()),
+  ]);
+  return parts.join('\n');
+}
+
 function createFront(services: Services): Front {
   const { settings, port, cluster, list, core, counters, listener, hosts, auth, traces } = services;
   const audit = trailOf(services);
@@ -397,7 +415,7 @@ function createFront(services: Services): Front {
     listener,
     auth,
     keyedTokens: new KeyedTokens(Buffer.from(cluster.secret, 'hex')),
-    metrics: async (sees) => `${await metrics.metricsText()}\n${await services.jobs.metricsText(sees)}`,
+    metrics: (identity) => metricsPage(metrics, services, identity),
     activity: (historyMs) =>
       JSON.stringify({
         process: core.settings.identity.id,
@@ -516,11 +534,16 @@ function startGateway(gateway: Gateway, parts: Parts): void {
   });
 }
 
-function dispatch({ core, list, audit, jobs, log }: Parts, worker: number, message: WorkerMessage): void {
+function dispatch(
+  { core, list, audit, jobs, timeouts, log }: Parts,
+  worker: number,
+  message: WorkerMessage,
+): void {
   if (message.kind === 'log') log[message.level](message.fields, message.message);
   else if (message.kind === 'plan') list.follow(message.plan);
   else if (message.kind === 'rejected') audit?.rejected('lock_held', message.rejected);
   else if (message.kind === 'jobs') jobs.receive(message.source, message.report);
+  else if (message.kind === 'timeouts') timeouts.receive(message.report);
   else core.workerMessage(worker, message);
 }
 

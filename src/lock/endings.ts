@@ -21,6 +21,7 @@ export function endExpiredClaim(decision: Decision, row: number): void {
 export function endOneClaim(decision: Decision, row: number, reason: EndReason, mustRemember = true): void {
   decision.nextNumber();
   decision.effects.ended(decision.slot, row, reason);
+  if (reason === EndReason.expired) decision.observer.expired(decision.slot, row);
   applyClaimEnd(decision, row, reason, mustRemember);
 }
 
@@ -69,6 +70,7 @@ export function closeWithClaims(decision: Decision, stub: number, reason: EndRea
       endWaiter(decision, row);
     } else {
       ended++;
+      if (reason === EndReason.expired && !slot.claims.isPending(row)) decision.observer.expired(slot, row);
       applyClaimEnd(decision, row, EndReason.sessionEnded);
     }
     if (contendedLock !== undefined && contendedLock.waiters.size > 0) slot.extras.backlog.add(contendedLock);

@@ -40,6 +40,8 @@ export interface MachineObserver {
    * removed, and only for claims with a listener.
    */
   lost(slot: Slot, row: number, listener: Listener, event: LostEvent): void;
+  /** A granted claim ends because its TTL, or its session's, has run out. Called before the row is removed. */
+  expired(slot: Slot, row: number): void;
   /** A client began to wait for the lock. Called once for each holder that has a listener. */
   contended(slot: Slot, row: number, listener: Listener): void;
   /** The result of a get of this key has changed. Called only while `slot.extras.watched` has the key. */

@@ -560,7 +560,7 @@ export const LIMITS = {
    */
   trailBytesMax: 256 * MiB,
 
-  /** How often rejections are published, and how many per worker are included as samples. */
+  /** How often a worker reports its rejections and timeouts, and how many rejections it includes as samples. */
   rejectedEveryMs: 1_000,
   rejectedSamplesMax: 10,
   /**

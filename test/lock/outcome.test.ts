@@ -12,6 +12,7 @@ const NOBODY: MachineObserver = {
   granted() {},
   rejected() {},
   lost() {},
+  expired() {},
   contended() {},
   changed() {},
   needsArming() {},

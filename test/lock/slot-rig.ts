@@ -208,6 +208,7 @@ export class SlotRig {
     },
     lost: (slot, row, _listener, event) =>
       this.notifications.push({ what: 'lost', of: slot.claims.fencingToken(row), more: event }),
+    expired() {},
     contended: (slot, row) =>
       this.notifications.push({ what: 'contended', of: slot.claims.fencingToken(row) }),
     changed: (_slot, key) => this.notifications.push({ what: 'changed', of: key }),

@@ -530,6 +530,8 @@ export class SimProcess implements Station {
 
   /** Transfers response buffers away from the worker, because real threads reuse them at once. */
   private emit(index: number, message: WorkerMessage): void {
+    // Only the metrics read these.
+    if (message.kind === 'timeouts') return;
     const transfer = message.kind === 'responses' ? [message.buffer] : [];
     const moved = structuredClone(message, { transfer });
     const from = this.workers[index];
@@ -645,6 +647,7 @@ function describe(message: WorkerMessage): string {
     case 'socketsElsewhere':
     case 'rejected':
     case 'jobs':
+    case 'timeouts':
       return message.kind;
     case 'plan':
       return `plan ${message.plan.version}`;

@@ -22,6 +22,7 @@ export const DEAF: MachineObserver = {
   granted() {},
   rejected() {},
   lost() {},
+  expired() {},
   contended() {},
   changed() {},
   needsArming() {},

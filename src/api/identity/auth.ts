@@ -120,6 +120,12 @@ export class Authenticator {
       .filter((entry) => entry.namespace === namespace);
   }
 
+  /** The principals that are known to take locks. Those of access tokens are not. */
+  lockingPrincipals(): Identity[] {
+    if (this.known === undefined) return [this.anyone];
+    return [...this.known.values()].map(({ identity }) => identity).filter((one) => one.can('lock'));
+  }
+
   /** Verifies the access token in a header for which `authenticate` has returned UNCHECKED, now or earlier. */
   check(header: string): Promise<Identity | TokenRejection> {
     return this.tokens.check(this.tokens.tokenIn(header) ?? '');

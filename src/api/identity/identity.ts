@@ -15,6 +15,7 @@ import {
   rightsFor,
 } from '../../platform/config/access/rights.ts';
 import type { KeyEntry } from '../../platform/config/access/keys.ts';
+import type { Principal } from '../../platform/metrics/timeout-tally.ts';
 import { Kind, KIND_MAX, type Op } from '../../platform/op.ts';
 import { type Caller, CallerBytes, DEFAULT_NAMESPACE } from '../../protocol/caller.ts';
 import { TokenBucket } from './token-bucket.ts';
@@ -156,6 +157,17 @@ export class Identity implements Caller {
   /** Whether the caller has this ability for the given lock name. */
   canWith(ability: Ability, name: Uint8Array): boolean {
     return this.can(ability) && (this.prefixes === undefined || this.inPrefixes(name, 0, name.length));
+  }
+
+  /** An operator gets the metrics of all namespaces. Anybody else gets those of the jobs that it may read. */
+  monitorsJob(namespace: string, name: string): boolean {
+    return this.can('operate') || (namespace === this.namespace && this.canWith('read', Buffer.from(name)));
+  }
+
+  /** A principal's counts can be about any name, so a caller with prefixes gets only its own. */
+  monitorsPrincipal({ namespace, principal }: Principal): boolean {
+    if (this.can('operate')) return true;
+    return namespace === this.namespace && (this.prefixes === undefined || principal === this.principal);
   }
 
   /** Whether the caller may use every name under the given prefixes. undefined stands for all names. */

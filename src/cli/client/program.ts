@@ -227,7 +227,7 @@ holdfast blocked
 holdfast blocked --json | jq .cycles`,
   )
     .option('--limit <count>', 'the most locks to show (default: 100)', integer(1, 1_000))
-    .option('--standbys', 'also show the followers of elections and the standbys of jobs')
+    .option('--standbys', 'also show the standby waiters of elections and jobs')
     .action((prefix: string | undefined, flags: BlockedFlags) =>
       respond(flags, async () => (await import('./blocked.ts')).blocked(prefix, flags)),
     );

@@ -5,7 +5,7 @@
 import { Counter, Gauge, Registry } from 'prom-client';
 import { type JobSample, JobSelection, type JobsReport } from './job-samples.ts';
 
-export type SeesJob = (namespace: string, name: string) => boolean;
+type SeesJob = (namespace: string, name: string) => boolean;
 
 /** Prometheus itself adds the labels `job` and, on Kubernetes, `namespace`. */
 const LABEL_NAMES = ['lock_namespace', 'name'] as const;

@@ -11,6 +11,7 @@ import type { Quota } from '../../platform/config/access/allowances.ts';
 import type { ShardSettings } from '../../platform/config/shards.ts';
 import type { EvictionCause } from '../../platform/metrics/counters.ts';
 import type { JobsReport } from '../../platform/metrics/job-samples.ts';
+import type { TimeoutCounts } from '../../platform/metrics/timeout-tally.ts';
 import type { ShardTargets } from '../../storage/slots/target-shards.ts';
 import type { TermRecord, TermState } from '../../storage/slots/records.ts';
 import type { ShardsPlan } from '../../storage/slots/shards-plan.ts';
@@ -244,6 +245,8 @@ export type WorkerMessage =
   | WorkerLog
   /** Replaces the last report of `source`, which names a worker and a shard. */
   | { readonly kind: 'jobs'; readonly source: string; readonly report: JobsReport }
+  /** What has been counted since the last such message. */
+  | { readonly kind: 'timeouts'; readonly report: readonly TimeoutCounts[] }
   // The rest come only from worker 0.
   /** The process with this id has voted to evict this one. */
   | { readonly kind: 'accused'; readonly voter: string }

@@ -49,7 +49,7 @@ export class WorkerLoop {
   private readonly yielded = new Set<string | undefined>();
   private isLeaving = false;
   private alive = true;
-  private reportedRejectedAt = 0;
+  private reportedAt = 0;
 
   constructor(dependencies: WorkerDependencies) {
     const emit: Emit = (message) => {
@@ -301,17 +301,20 @@ export class WorkerLoop {
     this.host.usage.tick(now);
     this.host.memorySpace.check(this.shards, now);
     this.publishDecided();
-    this.reportRejected(now);
+    this.report(now);
     this.host.dependencies.onProgress();
     this.schedule(more ? 0 : this.restMs(now));
     this.hadBatch = false;
   }
 
-  private reportRejected(now: number): void {
-    if (now - this.reportedRejectedAt < LIMITS.rejectedEveryMs) return;
-    this.reportedRejectedAt = now;
+  private report(now: number): void {
+    if (now - this.reportedAt < LIMITS.rejectedEveryMs) return;
+    this.reportedAt = now;
     const rejected = this.host.rejected?.take();
     if (rejected !== undefined) this.host.emit({ kind: 'rejected', rejected });
+    const { timeouts } = this.host.delivery;
+    if (!timeouts.isEmpty) this.host.emit({ kind: 'timeouts', report: timeouts.all });
+    timeouts.clear();
   }
 
   /**

@@ -16,6 +16,7 @@ import type { Arena } from '../../lock/table/arena.ts';
 import { timesAt } from '../../lock/table/row-options.ts';
 import { arm, hasNumber, hasOwnTime } from '../../lock/table/rows.ts';
 import type { WorkerCounters } from '../../platform/metrics/counters.ts';
+import { TimeoutTally } from '../../platform/metrics/timeout-tally.ts';
 import {
   OpResponse,
   ResponseBytes,
@@ -58,6 +59,8 @@ const REPLACED = 1;
 const NO_SHARD = -2;
 
 export class Delivery {
+  /** Of the rounds that have succeeded since the last report. */
+  readonly timeouts = new TimeoutTally();
   private readonly slots: SlotRegistry;
   private readonly expiry: Expiry;
   private readonly counters: WorkerCounters;
@@ -92,6 +95,7 @@ export class Delivery {
       this.slots.sessions.arm(deadline, times.sentAt, times.returnedAt);
     }
     for (const [session, at] of round.lostSessions) this.slots.sessions.deadlines.losses.record(session, at);
+    if (!round.timeouts.isEmpty) this.timeouts.add(round.timeouts.all);
     const { words, count } = round;
     const { hasFrozenSlots } = this.slots;
     for (let i = 0, prefetched = 0; i < count; i++) {

@@ -7,12 +7,12 @@
 import type { AuditQueries } from '../../../audit/query.ts';
 import type { GatewayList } from '../../../cluster/gateway/directory.ts';
 import { LIMITS } from '../../../platform/limits.ts';
-import type { SeesJob } from '../../../platform/metrics/jobs.ts';
 import { Kind } from '../../../platform/op.ts';
 import { FieldSource } from '../../../protocol/json/fields.ts';
 import { openApiText } from '../../../protocol/openapi/document.ts';
 import { type QueryOf, type Route, type RouteId, ROUTES } from '../../../protocol/openapi/routes.ts';
 import type { ClusterView } from '../../health/cluster.ts';
+import type { Identity } from '../../identity/identity.ts';
 import type { Listed, ListQuery } from '../../multi-step/listing/listing.ts';
 import { type HostCheck, isOwnLoopbackOrigin } from './host-check.ts';
 import { ExpensiveReads } from '../../admission/expensive-reads.ts';
@@ -29,7 +29,7 @@ import { reportCaller } from './handlers/caller.ts';
 import { serveConsole, serveHome, CONSOLE_PATHS } from './handlers/console.ts';
 import { OneRequest, readFields, submitOne } from './handlers/ops.ts';
 import { serveAudit, serveHistory } from './handlers/history.ts';
-import { jobRequestOf, jobsSeenBy } from './handlers/jobs.ts';
+import { jobRequestOf } from './handlers/jobs.ts';
 import { submitListing } from './handlers/listing.ts';
 import type { WorkersContext } from './handlers/survey.ts';
 import { submitTop } from './handlers/top.ts';
@@ -52,7 +52,7 @@ export interface HttpSettings
   /** Never rejects. */
   readonly gateways: () => Promise<GatewayList>;
   readonly version: string;
-  readonly metrics: (sees: SeesJob) => Promise<string>;
+  readonly metrics: (caller: Identity) => Promise<string>;
   /** undefined if this process keeps no audit log. */
   readonly audit: AuditQueries | undefined;
   readonly shardOperations: ShardOperations;
@@ -390,7 +390,7 @@ export class Http {
   private metrics(exchange: Exchange): void {
     if (!exchange.allowed('inspect')) return;
     this.settings
-      .metrics(jobsSeenBy(exchange.identity))
+      .metrics(exchange.identity)
       .then((text) => exchange.text(200, METRICS_TYPE, text))
       .catch((error: unknown) => exchange.crashed(error));
   }

@@ -36,6 +36,7 @@ import type { Expiry } from '../slots/expiry.ts';
 import type { ServedSlots } from '../slots/served-slots.ts';
 import { describeClaim, describeDelay, describeHolder, describeName, describeToken } from './describe.ts';
 import { type Recipient, type Round, ResponseFlag } from './round.ts';
+import { countExpiry, countWaitTimeout } from './timeouts.ts';
 import { Watches } from './watches.ts';
 
 export interface NotificationHost extends WorkerWith<'clock' | 'counters'> {
@@ -113,6 +114,7 @@ export class NotificationWriter implements MachineObserver {
     let flags = 0;
     const holder = code === 'wait_timeout' ? oldestHolder(slot, row) : 0;
     if (code === 'wait_timeout') {
+      if (!waiter.isStandby) countWaitTimeout(round.timeouts, slot, row);
       flags = describeHolder(response, slot, holder);
       // Exclude this waiter, whose row still exists.
       response.queueLength = queueLength(slot, row) - 1;
@@ -134,6 +136,10 @@ export class NotificationWriter implements MachineObserver {
     response.sections = 0;
     describeToken(response, slot, row);
     this.writeEvent(slot, row, listener, event);
+  }
+
+  expired(slot: Slot, row: number): void {
+    countExpiry(this.round.timeouts, slot, row);
   }
 
   contended(slot: Slot, row: number, listener: Listener): void {

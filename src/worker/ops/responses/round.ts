@@ -8,6 +8,7 @@
  * object is allocated per response.
  */
 import { LIMITS } from '../../../platform/limits.ts';
+import { TimeoutTally } from '../../../platform/metrics/timeout-tally.ts';
 import { EFFECT_BYTES_MAX, EffectWriter } from '../../../lock/journal/effects.ts';
 import { TIME_BYTES } from '../../../lock/journal/shared-values.ts';
 import type { TrailWriter } from '../../../lock/journal/trail-writer.ts';
@@ -119,6 +120,8 @@ export class Round {
   readonly renewedDeadlines: SessionDeadline[] = [];
   /** When each of these sessions lost claims. If the round fails, the next term restarts their TTLs instead. */
   readonly lostSessions = new Map<string, number>();
+  /** They count only if the round succeeds. */
+  readonly timeouts = new TimeoutTally();
   private entryBytesMax: number;
 
   /** @param trail also receives the effects; undefined: there is no audit trail */
@@ -215,6 +218,7 @@ export class Round {
     this.ttlStarts.length = 0;
     this.renewedDeadlines.length = 0;
     if (this.lostSessions.size > 0) this.lostSessions.clear();
+    this.timeouts.clear();
     this.effects.reset();
     this.responses.reset();
     this.count = 0;
