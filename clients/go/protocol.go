@@ -18,7 +18,6 @@ type request struct {
 	Name         string          `json:"name,omitempty"`
 	LockToken    string          `json:"lockToken,omitempty"`
 	NewLockToken string          `json:"newLockToken,omitempty"`
-	SentOnce     bool            `json:"sentOnce,omitempty"`
 	SessionID    string          `json:"sessionId,omitempty"`
 	FencingToken uint64          `json:"fencingToken,omitempty"`
 	TTLMs        int64           `json:"ttlMs,omitempty"`
@@ -32,12 +31,14 @@ type request struct {
 	Outcome      string          `json:"outcome,omitempty"`
 	Owner        string          `json:"owner,omitempty"`
 	Metadata     json.RawMessage `json:"metadata,omitempty"`
-	Standby      bool            `json:"standby,omitempty"`
 	Reason       string          `json:"reason,omitempty"`
 	Prefix       string          `json:"prefix,omitempty"`
 	Cursor       string          `json:"cursor,omitempty"`
 	Traceparent  string          `json:"traceparent,omitempty"`
 
+	// The booleans share one word, which keeps a call in a smaller size class.
+	SentOnce bool `json:"sentOnce,omitempty"`
+	Standby  bool `json:"standby,omitempty"`
 	hasOwner bool // the caller has set Owner, even if to ""
 }
 
