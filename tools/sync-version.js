@@ -20,6 +20,7 @@ const COPIES = {
   'bench/alternatives/clients/java/pom.xml': MAVEN,
   'clients/go/version.go': /Version = "/,
   'clients/java/holdfast-client/pom.xml': MAVEN,
+  'clients/java/holdfast-junit/pom.xml': MAVEN,
   'clients/java/holdfast-opentelemetry/pom.xml': MAVEN,
   'clients/java/holdfast-shedlock/pom.xml': MAVEN,
   'clients/java/holdfast-spring-integration/pom.xml': MAVEN,

@@ -9,6 +9,7 @@
 
   <modules>
     <module>holdfast-client</module>
+    <module>holdfast-junit</module>
     <module>holdfast-opentelemetry</module>
     <module>holdfast-shedlock</module>
     <module>holdfast-spring-integration</module>

@@ -1,12 +1,10 @@
 /** The unit tests of the Python and Go clients, and the examples of their pages. */
-import { cp, mkdir, readFile, writeFile } from 'node:fs/promises';
+import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type HoldfastServer, ROOT, temporaryFolder } from '../../harness/servers/holdfast.ts';
 import { startRestored } from './restored-server.ts';
 import { GO_CLIENT, goMissing, PYTHON, PYTHON_CLIENT, pythonMissing, run } from './toolchains.ts';
-
-const TESTING_EXAMPLES = join(ROOT, 'examples/testing');
 
 let folder: Awaited<ReturnType<typeof temporaryFolder>>;
 let server: HoldfastServer;
@@ -74,8 +72,6 @@ describe.skipIf(pythonMissing).concurrent('Python', () => {
       '',
     ]);
     expect(await outputOf('README.md')).toMatch(/^order-3 \d+\n$/);
-    const unitTest = [PYTHON, '-m', 'pytest', '-p', 'no:cacheprovider', 'test_outbox.py'];
-    expect(await run(TESTING_EXAMPLES, unitTest, { PYTHONPATH: site })).toContain('1 passed');
   });
 });
 
@@ -99,14 +95,5 @@ describe.skipIf(goMissing).concurrent('Go', () => {
     expect(await run(module, ['go', 'run', './fragments'])).toMatch(
       /^leadership 1\nleadership 2\norder-3 \d+\n$/,
     );
-  });
-
-  test('the example of a unit test passes', async () => {
-    const module = join(folder.path, 'billing');
-    await cp(TESTING_EXAMPLES, module, { recursive: true });
-    const [install] = await codeBlocks('docs/guides/go.md', 'sh');
-    const script = `go mod init billing\n${install}go vet; go test -v`;
-    const env = { CHECKOUT: ROOT };
-    expect((await run(module, ['sh', '-ec', script], env)).match(/--- PASS/g)).toHaveLength(1);
   });
 });

@@ -1,0 +1,89 @@
+"""A real Holdfast server for tests. With pytest, use the fixture `holdfast_service`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Any, Self
+
+from ._async import AsyncHoldfast
+from ._base import BaseClient
+from ._sync import Holdfast
+from ._test_server import HoldfastServiceError, shared_server
+
+__all__ = ["HoldfastService", "HoldfastServiceError"]
+
+
+class HoldfastService:
+    """An empty lock service, which shares nothing with other instances. Any thread may use it.
+
+    The first one starts `holdfast test-server`, which ends with this process. `url` and `api_key` are for
+    applications that build their own client.
+    """
+
+    def __init__(self) -> None:
+        self._server = shared_server()
+        opened = self._server.send({"command": "open"})
+        self._number: int = opened["service"]
+        self.url: str = opened["url"]
+        self.api_key: str = opened["apiKey"]
+        self._clients: list[BaseClient] = []
+        self._is_closed = False
+
+    def client(self, **options: Any) -> Holdfast:
+        """Returns a new client with these options of `Holdfast`. It is closed with the service."""
+        client = Holdfast(self.url, api_key=self.api_key, **options)
+        self._clients.append(client)
+        return client
+
+    def async_client(self, **options: Any) -> AsyncHoldfast:
+        """Like `client`, for asyncio."""
+        client = AsyncHoldfast(self.url, api_key=self.api_key, **options)
+        self._clients.append(client)
+        return client
+
+    def expire(self, name: str) -> None:
+        """Ends all claims on the lock as if their TTLs had passed. Their holders learn of it a moment later.
+
+        Raises `HoldfastServiceError` if nobody holds the lock.
+        """
+        self._send("expire", name=name)
+
+    @contextmanager
+    def outage(self) -> Iterator[None]:
+        """Cuts all connections to this service, and lets no new one through until the block ends."""
+        self._send("startOutage")
+        try:
+            yield
+        finally:
+            self._send("endOutage")
+
+    def reset(self) -> None:
+        """Empties the service, ends an outage, and closes the clients that it has made.
+
+        `url` and `api_key` stay, so an application's own client can outlive a test. It loses its locks.
+        """
+        self._close_clients()
+        self._send("reset")
+
+    def close(self) -> None:
+        """Closes the service and the clients that it has made, without waiting for holders."""
+        if not self._is_closed:
+            self._is_closed = True
+            self._close_clients()
+            self._send("close")
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_details: object) -> None:
+        self.close()
+
+    def _send(self, command: str, **fields: str) -> None:
+        self._server.send({"command": command, "service": self._number, **fields})
+
+    def _close_clients(self) -> None:
+        # `AsyncHoldfast.close` would need the test's event loop, which may have ended.
+        while self._clients:
+            for operation in self._clients.pop()._close(release=False, grace=0, blocked_thread=None):
+                operation.run()
