@@ -122,7 +122,17 @@ function connectWith(dialer: Dialer, tls: boolean) {
     dialer.dial(host, Number(port), (error, socket) => {
       if (socket === undefined || !tls) return done(error, socket);
       // The handshake of the link proves that the certificate belongs to the peer (handshake.ts).
-      done(null, connectTls({ socket, servername: isIP(host) ? '' : host, rejectUnauthorized: false }));
+      const secure = connectTls({ socket, servername: isIP(host) ? '' : host, rejectUnauthorized: false });
+      const timer = setTimeout(
+        () => secure.destroy(new Error('the TLS handshake timed out')),
+        LIMITS.peerSilenceMs,
+      );
+      // A request rejects a socket that has unread bytes, so it must not get this one before the handshake is over.
+      secure.once('error', done).once('close', () => clearTimeout(timer));
+      secure.once('secureConnect', () => {
+        clearTimeout(timer);
+        done(null, secure.off('error', done));
+      });
     });
 }
 

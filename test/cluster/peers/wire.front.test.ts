@@ -1,5 +1,8 @@
 /** Links over real sockets: npm `ws` on one side, the listener on the other. */
 import { Buffer } from 'node:buffer';
+import { once } from 'node:events';
+import { type AddressInfo, createServer } from 'node:net';
+import { Worker } from 'node:worker_threads';
 import { afterEach, expect, test } from 'vitest';
 import { turnClock } from '../../api/rig/turn-clock.ts';
 import { PEER_FRAME_BYTES_MAX, PeerSocket } from '../../../src/api/transports/sockets/peer-socket.ts';
@@ -9,6 +12,7 @@ import { LIMITS } from '../../../src/platform/limits.ts';
 import { openWebSocket, PEER_PATH, type Wire } from '../../../src/cluster/peers/wire.ts';
 import { newListener } from '../../api/rig/listener.ts';
 import { until } from '../../../harness/patience.ts';
+import { selfSigned } from '../../../harness/servers/self-signed.ts';
 import { Owner, KEY, makeOp, Sender, TERM } from './rig.ts';
 
 interface Data {
@@ -127,6 +131,38 @@ test('a failed connection is closed once, with a reason', async () => {
   expect(await reasonOf(address)).toMatch(/ECONNREFUSED/);
   const sender = realSender('no address', KEY);
   expect(sender.logged).toEqual(['not connected to a peer: Invalid URL: ws://no address/v1/peer']);
+});
+
+function outcomeWithTls(port: number): Promise<string> {
+  return new Promise((resolve) => {
+    const events = { opened: () => resolve('opened'), message() {}, closed: resolve };
+    const wire = openWebSocket(`127.0.0.1:${port}`, events, true);
+    CLEAN_UP.push(() => wire.close());
+  });
+}
+
+test('with TLS, a peer that responds at once is not taken for a broken connection', async () => {
+  // Only another thread can respond before this one has gone on.
+  const peer = new Worker(
+    `const { parentPort, workerData } = require('node:worker_threads');
+    const server = require('node:https').createServer(workerData);
+    new (require('ws').WebSocketServer)({ server });
+    server.listen(0, '127.0.0.1', () => parentPort.postMessage(server.address().port));`,
+    { eval: true, workerData: await selfSigned('peer') },
+  );
+  CLEAN_UP.push(() => void peer.terminate());
+  const [port] = await once(peer, 'message');
+  const outcomes = [];
+  for (let i = 0; i < 100; i++) outcomes.push(await outcomeWithTls(port));
+  // A busy machine may cause timeouts.
+  expect(new Set(outcomes.filter((one) => !one.includes('timed out')))).toEqual(new Set(['opened']));
+});
+
+test('a TLS handshake that gets no response times out', async () => {
+  const server = createServer((socket) => socket.resume()).listen(0, '127.0.0.1');
+  CLEAN_UP.push(() => void server.close());
+  await once(server, 'listening');
+  expect(await outcomeWithTls((server.address() as AddressInfo).port)).toBe('the TLS handshake timed out');
 });
 
 test('a closed wire emits no more events, whatever its state was', async () => {

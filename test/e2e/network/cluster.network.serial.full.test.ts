@@ -10,6 +10,7 @@ test.skipIf(sandboxMissing)('machines can have host names and IPv6 addresses', a
   expect(processes.toSorted()).toEqual(['[fd00:2::1]:7420', 'one.test:7420', 'three.test:7420']);
   for (const report of doctors) {
     expect(report.match(/^ok +etcd\.leader/gm), report).toHaveLength(3);
+    expect(report).not.toMatch(/^fail/m);
   }
 });
 
