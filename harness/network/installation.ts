@@ -32,7 +32,7 @@ const STEPS = {
   "Debian's etcd": listening(2379),
   'old data': `mkdir -p /var/lib/holdfast-etcd/member; trap 'rm -r /var/lib/holdfast-etcd' EXIT; ${INSTALL}`,
   'made by hand': `mkdir /etc/holdfast; touch /etc/holdfast/holdfast.env; trap 'rm -r /etc/holdfast' EXIT; ${INSTALL}`,
-  interrupted: `${fake('systemctl', 'echo no bus >&2; exit 1')}; ${INSTALL}`,
+  interrupted: `mkdir -p /var/lib/holdfast-etcd/lost+found; ${fake('systemctl', 'echo no bus >&2; exit 1')}; ${INSTALL}`,
   'other cluster meanwhile': 'holdfast cluster install other/m1',
   resumed: `rm /etc/holdfast/etcd-ca.crt; ${changed('chmod -R a+rwX copy; chown -R 65534 copy')}`,
   'other cluster': 'holdfast cluster install other/m1',

@@ -30,7 +30,8 @@ export async function checkNewMachine(folder: MachineFolder): Promise<void> {
   await checkAddress(folder);
   await checkPorts(folder);
   for (const path of DATA_FOLDERS) {
-    if (existsSync(path) && readdirSync(path).length > 0)
+    // A disk of its own has this folder from the start.
+    if (existsSync(path) && readdirSync(path).some((name) => name !== 'lost+found'))
       throw unavailable(
         `${path} has the data of an earlier installation. If no client relies on its locks, move it away`,
       );
