@@ -57,7 +57,7 @@ export const provideDebianOfImage = (): Promise<string> => provideDebian(DEBIAN_
 export const provideNodeOfImage = (): Promise<string> => provideNode(Number(NODE_MAJOR));
 
 export async function npmFolder(): Promise<string> {
-  return join(realpathSync(await outputOf('sh', '-c', 'command -v npm')), '../../..');
+  return join(realpathSync(await outputOf('sh', '-c', 'command -v npm')), '../..');
 }
 
 async function makeStandIns(): Promise<void> {
