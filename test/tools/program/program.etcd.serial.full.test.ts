@@ -196,6 +196,25 @@ describe.skipIf(process.platform !== 'linux')('the program', () => {
       await until(() => !existsSync(`/proc/${pid}/exe`));
     });
 
+    it('ends `test-server` when its parent is killed, and leaves no files', async () => {
+      const files = async (): Promise<string> => (await machine.run(['/bin/ls', '/tmp'])).stdout;
+      const before = await files();
+      const parent = machine.start(['/bin/sh', '-c', '"$0" test-server; exit', holdfast]);
+      expect(JSON.parse(String(await once(parent.stdout, 'data')))).toMatchObject({ version: VERSION });
+      const pid = read(`/proc/${parent.pid}/task/${parent.pid}/children`).trim();
+      expect(readlinkSync(`/proc/${pid}/exe`)).toContain(`${installed}/libexec/node`);
+      expect(await files()).not.toBe(before);
+      parent.kill('SIGKILL');
+      await until(() => !existsSync(`/proc/${pid}/exe`));
+      await until(async () => expect(await files()).toBe(before));
+    });
+
+    it('creates the certificates of a cluster', async () => {
+      const create = [holdfast, 'cluster', 'create', 'm1=127.0.0.1', '--out=prod'];
+      expect(await machine.run(create)).toMatchObject({ code: 0, stderr: '' });
+      expect((await machine.run(['/bin/cat', 'prod/m1/server.pem'])).stdout).toContain('BEGIN CERTIFICATE');
+    });
+
     it('is the server itself, which survives SIGHUP and stops at SIGTERM', async () => {
       expect(readlinkSync(`/proc/${server.pid}/exe`)).toContain(`${installed}/libexec/node`);
       server.signal('SIGHUP');
