@@ -21,6 +21,7 @@ import {
   packJars,
   packServer,
   packWheel,
+  RELEASED,
   VERSION,
 } from './pack.ts';
 import { run } from './run.ts';
@@ -97,7 +98,7 @@ try {
   await packJars(step('packing the jars'), out);
   await packChart(step('packing the chart'), out, helm);
 
-  await verifyProgram(step('trying the program'), out);
+  const holdfast = await verifyProgram(step('trying the program'), out);
   await verifyProgramWheel(step('trying the program as a wheel'), out, python);
   const server = await installServer(step('trying the server'), out);
   const { url } = server;
@@ -105,15 +106,14 @@ try {
   await verifyNpm(step('trying the server as a dependency'), join(out, FILES.server), 'holdfast/client', url);
   await verifyNpm(step('trying the client'), join(out, FILES.client), 'holdfast-client', url);
   await verifyWheel(step('trying the wheel'), out, python, url);
-  await verifyJars(step('trying the jars'), out, url);
+  await verifyJars(step('trying the jars'), out, url, holdfast);
   await verifyChart(step('rendering the chart'), out, helm);
   await server.stop();
   if (options.compare) await compareSpeed();
 
   const checksums = checksumsOf(out);
   writeFileSync(join(out, 'SHA256SUMS'), checksums);
-  for (const name of [...Object.values(FILES), 'SHA256SUMS'])
-    cpSync(join(out, name), join(destination, name));
+  for (const name of [...RELEASED, 'SHA256SUMS']) cpSync(join(out, name), join(destination, name));
   console.log(`\n${checksums}\nbuild/release/ has ${VERSION}, commit ${commit ?? 'unknown'}`);
   reportStages();
   if (commit === undefined || commit.endsWith('-dirty'))

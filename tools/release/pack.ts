@@ -18,14 +18,17 @@ export const FILES = {
   client: `holdfast-client-${VERSION}.tgz`,
   wheel: `holdfast-${VERSION}-py3-none-any.whl`,
   parentPom: `holdfast-parent-${VERSION}.pom`,
-  clientJar: `holdfast-client-${VERSION}.jar`,
-  shedlockJar: `holdfast-shedlock-${VERSION}.jar`,
-  springIntegrationJar: `holdfast-spring-integration-${VERSION}.jar`,
   // Helm's own name for it is that of the server's tarball.
   chart: `holdfast-chart-${VERSION}.tgz`,
 } as const;
 
-export const JARS = [FILES.clientJar, FILES.shedlockJar, FILES.springIntegrationJar];
+const PARENT_POM = readFileSync(join(ROOT, 'clients/java/pom.xml'), 'utf8');
+/** One for each module in clients/java. The POM's other modules are tests and benchmarks elsewhere. */
+export const JARS = PARENT_POM.match(/(?<=<module>)holdfast-[\w-]+/g)!.map(
+  (name) => `${name}-${VERSION}.jar`,
+);
+
+export const RELEASED = [...Object.values(FILES), ...JARS];
 
 export async function packServer(folder: string, out: string): Promise<void> {
   await run(folder, process.execPath, join(ROOT, 'tools/pack-server.js'), out);
@@ -57,7 +60,7 @@ export async function packChart(folder: string, out: string, helm: string): Prom
 
 /** Returns the text that `sha256sum --check` reads. */
 export function checksumsOf(out: string): string {
-  const lines = Object.values(FILES).map((name) => {
+  const lines = RELEASED.map((name) => {
     const hash = createHash('sha256').update(readFileSync(join(out, name)));
     return `${hash.digest('hex')}  ${name}\n`;
   });

@@ -4,6 +4,7 @@ import { spawn } from 'node:child_process';
 import { cpSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { HoldfastServer, ROOT, startHoldfast } from '../../harness/servers/holdfast.ts';
+import { requirementOf } from '../../harness/servers/programs/pinned.ts';
 import { killAtExit } from '../../src/cli/dev/servers/children.ts';
 import { freePorts } from '../../src/cli/dev/servers/ports.ts';
 import { FILES, JARS, VERSION } from './pack.ts';
@@ -13,16 +14,23 @@ const NPM_FLAGS = ['--prefer-offline', '--no-audit', '--no-fund'];
 /** Each program prints the fencing token of its lock. */
 const TOKEN = /^[1-9]\d*$/;
 
-/** Follows docs/operating/deploy.md. */
-export async function verifyProgram(folder: string, out: string): Promise<void> {
+/** Follows docs/operating/deploy.md. Returns the path of the command. */
+export async function verifyProgram(folder: string, out: string): Promise<string> {
   await run(folder, 'tar', '-xzf', join(out, FILES.program), '--strip-components', '1');
   await serveAndRun(folder);
+  return join(folder, 'bin/holdfast');
 }
 
 export async function verifyProgramWheel(folder: string, out: string, python: string): Promise<void> {
   await run(folder, python, '-m', 'venv', '.');
   await run(folder, 'bin/python', '-m', 'pip', 'install', '--no-index', join(out, FILES.programWheel));
   await serveAndRun(folder);
+  // The two wheels are all that the tests of a Python project need.
+  await run(folder, 'bin/python', '-m', 'pip', 'install', join(out, FILES.wheel), requirementOf('pytest'));
+  const test =
+    'def test_lock(holdfast_service):\n    assert holdfast_service.client().acquire("a").fencing_token\n';
+  writeFileSync(join(folder, 'test_lock.py'), test);
+  await run(folder, 'env', '--ignore-environment', 'bin/pytest', 'test_lock.py');
 }
 
 /** Only `bin/` is on the PATH, so the program finds no other Node. */
@@ -75,7 +83,7 @@ export async function verifyWheel(folder: string, out: string, python: string, u
 }
 
 /** Uses an empty Maven repository, so that no earlier install can stand in for a missing file. */
-export async function verifyJars(folder: string, out: string, url: string): Promise<void> {
+export async function verifyJars(folder: string, out: string, url: string, holdfast: string): Promise<void> {
   cpSync(join(ROOT, 'tools/release/java'), folder, { recursive: true });
   const flags = [`-Dmaven.repo.local=${join(folder, 'repository')}`, `-Dholdfast.version=${VERSION}`];
   const install = (name: string, ...more: string[]): Promise<string> =>
@@ -83,7 +91,8 @@ export async function verifyJars(folder: string, out: string, url: string): Prom
   await install(FILES.parentPom, `-DpomFile=${join(out, FILES.parentPom)}`);
   for (const jar of JARS) await install(jar);
   await maven(folder, ...flags, 'dependency:copy-dependencies');
-  match(await run(folder, 'java', '-cp', 'target/dependency/*', 'TakeLocks.java', url), TOKEN);
+  const java = ['java', '-cp', 'target/dependency/*', 'TakeLocks.java', url];
+  match(await run(folder, 'env', `HOLDFAST_PROGRAM=${holdfast}`, ...java), TOKEN);
 }
 
 /** Only renders the chart, because its pods need a cluster and an image. */

@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- A user's project. It gets the client, ShedLock and Spring only through the POMs of the release. -->
+<!-- A user's project. It gets the client, OpenTelemetry, ShedLock and Spring only through the POMs of the release. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
 
@@ -10,6 +10,16 @@
   <dependencies>
     <dependency>
       <groupId>dev.holdfast</groupId>
+      <artifactId>holdfast-junit</artifactId>
+      <version>${holdfast.version}</version>
+    </dependency>
+    <dependency>
+      <groupId>dev.holdfast</groupId>
+      <artifactId>holdfast-opentelemetry</artifactId>
+      <version>${holdfast.version}</version>
+    </dependency>
+    <dependency>
+      <groupId>dev.holdfast</groupId>
       <artifactId>holdfast-shedlock</artifactId>
       <version>${holdfast.version}</version>
     </dependency>
@@ -17,6 +27,11 @@
       <groupId>dev.holdfast</groupId>
       <artifactId>holdfast-spring-integration</artifactId>
       <version>${holdfast.version}</version>
+    </dependency>
+    <dependency>
+      <groupId>org.junit.jupiter</groupId>
+      <artifactId>junit-jupiter-api</artifactId>
+      <version>6.1.3</version>
     </dependency>
   </dependencies>
 
