@@ -1,12 +1,15 @@
 /**
- * Follows "One machine" and "Three machines" of docs/operating/deploy.md, the upgrade, and the replacement of an
- * etcd member. The guest is m1. Of m2 and m3 it runs only etcd, from copies of the unit with other paths.
+ * Follows docs/operating/deploy.md and the upgrade: first one machine, then three from `holdfast cluster`, then three
+ * with the files of 0.13.0. The guest is m1. It also runs etcd of m2 and m3, from copies of the unit with other paths.
+ * In emulation, three busy Holdfast processes would take an hour, so m2's runs only while m1 is dead.
  */
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
+import { checkServerIdentity, type PeerCertificate } from 'node:tls';
 import { Agent, setGlobalDispatcher } from 'undici';
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { freePorts } from '../../../../src/cli/dev/servers/ports.ts';
+import { packArchive } from '../../../../tools/program/archive.ts';
 import { FILES, packServer, VERSION } from '../../../../tools/release/pack.ts';
 import { type Claim, HttpClient, type HttpResponse } from '../../http.ts';
 import { until } from '../../../../harness/patience.ts';
@@ -14,17 +17,20 @@ import { LATEST_RELEASE, provideRelease } from '../../../../harness/servers/rele
 import { commandsOf } from '../../../../harness/guide.ts';
 import { ADDRESS, forward, SLOWLY } from './guest.ts';
 import { filledIn, splitAt, useGuest } from './part.ts';
-import { providePinned } from './system.ts';
+import { providePinned, SCRIPTS } from './system.ts';
 
-const [INSTALL, SECURE] = commandsOf('deploy', 'One machine');
-// The system already has the packages of the first line.
-const [UNPACK, ENABLE] = splitAt(splitAt(INSTALL, 'mkdir')[1], 'ln -s');
+const [UNPACK, LINK] = splitAt(commandsOf('deploy', 'Installing')[0], 'ln -s');
+const [ENABLE, SECURE] = commandsOf('deploy', 'One machine');
 const [UNPACK_NEW, SWITCH] = splitAt(commandsOf('upgrading', 'Upgrading Holdfast')[0], 'systemctl stop');
-const [ON_EACH, ON_FIRST, START] = commandsOf('deploy', 'Three machines');
-const [START_UNITS, AWAIT_READY] = splitAt(START, 'curl');
+const [CREATE, ON_EACH, USE] = commandsOf('deploy', 'Three machines');
+// The lines before it download etcd.
+const INSTALL = `cd prod\n${splitAt(ON_EACH, 'cluster install')[1]}`;
+const [RENEW] = commandsOf('deploy', 'Renewing the certificates');
+const [RENEW_ONE, CHANGE_MEMBERS] = commandsOf('deploy', 'Replacing a machine');
 
-const MACHINES = `M1=${ADDRESS} M2=10.0.2.16 M3=10.0.2.17 NAME=m1 ADDRESS=${ADDRESS}\n`;
-const LOCAL = 'http://127.0.0.1:7420';
+const [M1, M2, M3] = [ADDRESS, '10.0.2.16', '10.0.2.17'];
+const ADMIN = 'set -a; . prod/admin.env; set +a\n';
+const UNITS = 'holdfast-etcd holdfast';
 const LONG = { ttlMs: 86_400_000 };
 const CLIENTS = 8;
 const GRANTS = 200;
@@ -64,96 +70,217 @@ async function expectGrantsToSurvivePowerCut(): Promise<void> {
   };
   await Promise.all(Array.from({ length: CLIENTS }, grantUntilCut));
   await guest.boot();
-  for (const { name, lockToken, fencingToken } of granted)
-    expect((await decided(() => client.renew(name, lockToken))).body).toMatchObject({ name, fencingToken });
+  for (const claim of granted) await expectToBeHeld(claim);
   const last = granted.at(-1)!;
   await decided(() => client.release(last.name, last.lockToken));
   expect((await acquire(last.name)).fencingToken).toBeGreaterThan(last.fencingToken);
 }
 
-it("installs the release's tarball", async () => {
-  await packServer(guest.folder, join(guest.opt, 'test'));
-  await guest.beforeBoot(`${UNPACK}sha256sum ${FILES.server} > SHA256SUMS\n${UNPACK_NEW} true`);
+async function expectToBeHeld({ name, lockToken, fencingToken }: Claim): Promise<void> {
+  expect((await decided(() => client.renew(name, lockToken))).body).toMatchObject({ name, fencingToken });
+}
+
+/** The client reaches the guest through a port of the host's loopback address. */
+function connectWithTls(ca: string, apiKey: string): void {
+  const check = (_: string, shown: PeerCertificate): Error | undefined => checkServerIdentity(M1, shown);
+  setGlobalDispatcher(new Agent({ connect: { ca, checkServerIdentity: check } }));
+  client = new HttpClient(`https://127.0.0.1:${port}`, apiKey);
+}
+
+/** Without uWebSockets.js, the server would fall back to node:http. */
+async function expectUwsOn(node: string): Promise<void> {
+  const folder = `/proc/${await guest.run('systemctl show --property MainPID --value holdfast')}`;
+  expect(await guest.run(`readlink ${folder}/exe`)).toBe(node);
+  expect(await guest.run(`grep uws ${folder}/maps`)).toContain('uws.node');
+}
+
+/** Starts a unit for another machine, whose files are in /etc/NAME-holdfast. */
+function startCopy(name: string, unit: string, program = '/opt/holdfast'): Promise<string> {
+  return guest.run(`chown -R holdfast /etc/${name}-holdfast
+    sed -i s,/etc/holdfast,/etc/${name}-holdfast, /etc/${name}-holdfast/*.env
+    sed -E 's,(/etc/|/var/lib/|StateDirectory=|Before=|SyslogIdentifier=)holdfast,\\1${name}-holdfast,' \\
+      ${program}/deploy/systemd/${unit}.service > /etc/systemd/system/${name}-${unit}.service
+    systemctl enable --now ${name}-${unit}`);
+}
+
+/** Removes the units, settings and data of all machines. */
+function wipe(): Promise<string> {
+  return guest.run(`cd /etc/systemd/system; units=$(echo *holdfast*.service)
+    systemctl kill --signal KILL $units || true; systemctl disable --now $units
+    rm -rf $units /etc/*holdfast /var/lib/*holdfast*; systemctl daemon-reload`);
+}
+
+/** etcd rejects changes until its members have been connected for 5 s. */
+async function changeMembers(environment: string, commands: string): Promise<void> {
+  for (const command of commands.trim().split('\n'))
+    await until(() => guest.run(`${environment}\n(${command}\n) | tee printed`), SLOWLY);
+}
+
+it('boots a machine without Node', async () => {
+  const files = join(guest.opt, 'test');
+  await packArchive(guest.folder, files);
+  await packServer(guest.folder, files);
+  await guest.beforeBoot(`${UNPACK}sha256sum ${FILES.program} > SHA256SUMS\n${UNPACK_NEW} true
+    mkdir /opt/npm; tar xzf ${FILES.server} -C /opt/npm --strip-components 1; npm ci --omit=dev --prefix /opt/npm`);
   const { path: release } = await provideRelease(LATEST_RELEASE);
   await guest.onHost(`mkdir opt/older; cp -a '${release}'/{deploy,dist,node_modules,package.json} opt/older`);
-  await guest.addPrograms(await providePinned('etcd'), await providePinned('etcdctl'));
+  const programs = [await providePinned('etcd'), await providePinned('etcdctl')];
+  await guest.addPrograms(...programs, join(SCRIPTS, 'files-of-0.13.0.sh'));
   await guest.create(forward(port, 7420));
-  expect(await guest.run(ENABLE)).toContain('"ready":true');
-  expect(await guest.request(`${LOCAL}/v1/locks/new`, LONG)).toHaveProperty('fencingToken');
-  expect(await guest.run('sudo holdfast doctor')).toMatch(/^ok +machine\.port.*is ready/m);
+  await guest.run(`mv /usr/local/bin/node .\n${LINK}`);
 });
 
-it(`keeps a lock through the upgrade from ${LATEST_RELEASE}`, async () => {
-  // Until the version is raised for the next release, only the commit tells the two builds apart.
-  const build = async (): Promise<object> => {
-    const { version, commit } = (await guest.request(`${LOCAL}/v1/cluster`)).process;
+describe('one machine', () => {
+  it('runs the archive', async () => {
+    expect(await guest.run(ENABLE)).toContain('it is mine');
+    await expectUwsOn('/opt/holdfast/libexec/node');
+    expect(await guest.run('sudo holdfast doctor')).toMatch(/^ok +machine\.port.*is ready/m);
+  });
+
+  it('serves other machines, with TLS and keys', async () => {
+    const ca = await guest.run(`openssl req -x509 -newkey ed25519 -noenc -keyout key.pem \\
+      -subj /CN=holdfast -addext subjectAltName=IP:${M1} | tee cert.pem`);
+    connectWithTls(ca, keyIn(await guest.run(SECURE)));
+    await acquire('secured');
+    expect((await new HttpClient(client.url).acquire('secured')).status).toBe(401);
+  });
+
+  it('loses no grant in a power cut', expectGrantsToSurvivePowerCut);
+});
+
+describe('three machines', () => {
+  const pids = (): Promise<string> => guest.run(`systemctl show --property MainPID --value ${UNITS}`);
+
+  it('says how to get etcd, and changes nothing without it', async () => {
+    await wipe();
+    await guest.run('userdel holdfast');
+    await guest.run(filledIn(CREATE, { '10.0.0.1': M1, '10.0.0.2': M2, '10.0.0.3': M3 }));
+    await expect(guest.run(INSTALL)).rejects.toThrow(/etcd is not installed.*curl/s);
+    await guest.run('test ! -e /etc/holdfast; ln -s /opt/test/programs/usr/local/bin/* /usr/local/bin');
+  });
+
+  it('starts while etcd has no quorum, which the doctor reports', async () => {
+    await guest.run(INSTALL);
+    expect(await guest.run(`systemctl is-active ${UNITS}`)).toBe('active\nactive');
+    await expect(guest.run('sudo holdfast doctor')).rejects.toThrow(/^fail +etcd\./m);
+  });
+
+  it('becomes ready with the others', async () => {
+    for (const name of ['m2', 'm3']) {
+      await guest.run(`cp -r prod/${name} /etc/${name}-holdfast`);
+      await startCopy(name, 'holdfast-etcd');
+    }
+    expect(await guest.run(USE)).toContain('it is mine');
+    connectWithTls(await guest.run('cat prod/ca.crt'), keyIn(await guest.run('cat prod/admin.env')));
+    await expectUwsOn('/opt/holdfast/libexec/node');
+    expect(await guest.run('sudo holdfast doctor')).toMatch(/^ok +etcd\.data.*\b[\da-f]{16}\b/m);
+  });
+
+  it("runs the doctor's checks as the service's user, or not at all", async () => {
+    await expect(guest.run('sudo -u nobody holdfast doctor')).rejects.toThrow(/^fail +service.*sudo/m);
+    await guest.run('chown root /etc/holdfast/cluster-key');
+    await expect(guest.run('sudo holdfast doctor --offline')).rejects.toThrow(/^fail .*cluster-key/m);
+    await guest.run('chown holdfast /etc/holdfast/cluster-key');
+  });
+
+  it('keeps a changed keys file when it is installed again', async () => {
+    const keys = '/etc/holdfast/keys.yaml';
+    await guest.run(`sudo -u holdfast holdfast keys create --principal later --right read --file ${keys}`);
+    await guest.run(INSTALL);
+    expect(await guest.run(`cat ${keys}`)).toContain('later');
+  });
+
+  it('shows renewed certificates without a restart', async () => {
+    const [before, held] = [await pids(), await acquire('renewed')];
+    await guest.run(RENEW + INSTALL);
+    for (const [file, listener] of Object.entries({ 'server.pem': 7420, 'etcd.pem': 2379 })) {
+      const renewed = await guest.run(`openssl x509 -in prod/m1/${file}`);
+      const connect = `openssl s_client -connect ${M1}:${listener} -cert prod/m1/etcd.pem || true`;
+      await until(async () => expect(await guest.run(connect)).toContain(renewed), SLOWLY);
+    }
+    expect(await pids()).toBe(before);
+    await expectToBeHeld(held);
+  });
+
+  it('loses no grant in a power cut', expectGrantsToSurvivePowerCut);
+
+  it('serves while a machine is dead, and replaces it', async () => {
+    const held = await acquire('replaced');
+    await guest.run(`systemctl kill --signal KILL ${UNITS}; systemctl disable --now ${UNITS}
+      rm -r /etc/holdfast /var/lib/holdfast /var/lib/holdfast-etcd`);
+    await startCopy('m2', 'holdfast');
+    await guest.run(`${ADMIN}holdfast wait; HOLDFAST_LOCK_TOKEN=${held.lockToken} holdfast renew replaced
+      systemctl disable --now m2-holdfast`);
+    await expect(guest.run(INSTALL)).rejects.toThrow('already has a member m1');
+
+    const toM1 = { m3: 'm1', '10.0.0.4': M1 };
+    await guest.run(filledIn(RENEW_ONE, toM1));
+    const onM2 = filledIn(CHANGE_MEMBERS, { ...toM1, '/etc/holdfast': '/etc/m2-holdfast' });
+    const [environment, commands] = splitAt(onM2, 'etcdctl');
+    const id = await guest.run(`${environment}etcdctl member list | grep m1 | cut -d, -f1`);
+    await changeMembers(environment, filledIn(commands, { ID: id }));
+    await guest.run(`cp /etc/m2-holdfast/keys.yaml prod/m1\n${INSTALL}`);
+    await guest.run(`${ADMIN}holdfast wait --url https://${M1}:7420`);
+    // Now there is no quorum without the new member.
+    await guest.run('systemctl stop m2-holdfast-etcd');
+    await expectToBeHeld(held);
+  });
+});
+
+describe('three machines with the files of 0.13.0', () => {
+  let variables = '';
+  let held: Claim;
+  // Until the version is raised for the next release, only the commit tells two builds apart.
+  async function build(): Promise<object> {
+    const { version, commit } = (await decided(() => client.call('GET', '/v1/cluster'))).body.process;
     return { version, commit };
-  };
-  const current = await build();
-  expect(current).toMatchObject({ version: VERSION });
-  await guest.run(`systemctl stop holdfast; rm -r /var/lib/holdfast
-    mv /opt/holdfast /opt/first; mv /opt/older /opt/holdfast
-    systemctl daemon-reload; systemctl start holdfast; ADDRESS=127.0.0.1; ${AWAIT_READY}`);
-  expect(await build()).not.toEqual(current);
-  const { fencingToken } = await guest.request(`${LOCAL}/v1/locks/kept`, LONG);
-  await guest.run(`ADDRESS=127.0.0.1\n${SWITCH}`);
-  expect(await build()).toEqual(current);
-  expect(await guest.request(`${LOCAL}/v1/locks/kept`)).toMatchObject({ holders: [{ fencingToken }] });
-});
+  }
 
-it('serves other machines, with TLS and keys', async () => {
-  const ca = await guest.run(`openssl req -x509 -newkey ed25519 -noenc -keyout key.pem \\
-    -subj /CN=holdfast -addext subjectAltName=IP:127.0.0.1 | tee cert.pem`);
-  setGlobalDispatcher(new Agent({ connect: { ca } }));
-  client = new HttpClient(`https://127.0.0.1:${port}`, keyIn(await guest.run(SECURE)));
-  await acquire('secured');
-  expect((await new HttpClient(client.url).acquire('secured')).status).toBe(401);
-});
+  it(`runs ${LATEST_RELEASE}, beside members that start from today's unit`, async () => {
+    await wipe();
+    const apiKey = keyIn(await guest.run(`files-of-0.13.0.sh ${M1} ${M2} ${M3}`));
+    client = new HttpClient(`http://127.0.0.1:${port}`, apiKey);
+    variables = `export HOLDFAST_API_KEY=${apiKey} URL=http://${M1}:7420\n`;
+    await guest.run(`cp node /usr/local/bin; ln -sf /opt/holdfast/dist/cli/main.js /usr/local/bin/holdfast
+      mv /opt/holdfast /opt/first; mv /opt/older /opt/holdfast
+      systemctl enable --now /opt/holdfast/deploy/systemd/holdfast{-etcd,}.service`);
+    for (const [name, address] of Object.entries({ m2: M2, m3: M3 })) {
+      await guest.run(`cp -r /etc/holdfast /etc/${name}-holdfast
+        printf '%s\\n' NAME=${name} ADDRESS=${address} >> /etc/${name}-holdfast/etcd.env`);
+      await startCopy(name, 'holdfast-etcd', '/opt/first');
+    }
+    held = await acquire('kept');
+  });
 
-it('loses no grant of embedded shards in a power cut', expectGrantsToSurvivePowerCut);
+  it('keeps a lock through the upgrade to the archive', async () => {
+    const older = await build();
+    await guest.run(`rm /usr/local/bin/node\n${variables}${SWITCH}`);
+    expect(await build()).toMatchObject({ version: VERSION });
+    expect(await build()).not.toEqual(older);
+    await expectUwsOn('/opt/holdfast/libexec/node');
+    await expectToBeHeld(held);
+  });
 
-it('starts while etcd has no quorum, which the doctor reports', async () => {
-  await guest.run(`systemctl disable --now holdfast; rm -r /var/lib/holdfast /etc/holdfast
-    ln -s /opt/test/programs/usr/local/bin/* /usr/local/bin`);
-  const configure = splitAt(ON_EACH, 'sudo install')[1] + splitAt(ON_FIRST, 'for machine')[0];
-  client = new HttpClient(`http://127.0.0.1:${port}`, keyIn(await guest.run(MACHINES + configure)));
-  await guest.run(`${MACHINES}${START_UNITS}timeout 60 systemctl start holdfast`);
-  expect(await guest.run('systemctl is-active holdfast-etcd holdfast')).toBe('active\nactive');
-  await expect(guest.run('sudo holdfast doctor')).rejects.toThrow(/^fail +etcd\./m);
-});
+  it('runs from an npm installation', async () => {
+    await guest.run(`mv node /usr/local/bin; mv /opt/npm /opt/holdfast.new\n${variables}${SWITCH}`);
+    await expectUwsOn('/usr/local/bin/node');
+    await expectToBeHeld(held);
+  });
 
-it('becomes ready with the other members', async () => {
-  await guest.run(`${MACHINES}
-    for i in 2 3; do
-      address=M$i
-      printf '%s\\n' NAME=m$i ADDRESS=\${!address} | cat /etc/holdfast/etcd.env - > /etc/holdfast/m$i.env
-      sed -e s/etcd.env/m$i.env/ -e s/holdfast-etcd/etcd-m$i/ /etc/systemd/system/holdfast-etcd.service \\
-        > /etc/systemd/system/etcd-m$i.service
-    done
-    systemctl enable --now etcd-m2 etcd-m3; ${AWAIT_READY}`);
-  expect(await guest.run('sudo holdfast doctor')).toMatch(/^ok +etcd\.data.*\b[\da-f]{16}\b/m);
-});
-
-it("runs the doctor's checks as the service's user, or not at all", async () => {
-  await expect(guest.run('sudo -u nobody holdfast doctor')).rejects.toThrow(/^fail +service.*sudo/m);
-  await guest.run('chown root /etc/holdfast/tls.key');
-  await expect(guest.run('sudo holdfast doctor --offline')).rejects.toThrow(/^fail .*tls\.key/m);
-  await guest.run('chown holdfast /etc/holdfast/tls.key');
-});
-
-it('loses no grant of etcd in a power cut', expectGrantsToSurvivePowerCut);
-
-it('replaces a member of etcd', async () => {
-  const etcdctl = `${MACHINES}export ETCDCTL_ENDPOINTS=https://$M1:2379
-    export ETCDCTL_{CACERT=/etc/holdfast/ca.crt,CERT=/etc/holdfast/tls.crt,KEY=/etc/holdfast/tls.key}\n`;
-  const id = await guest.run(`${etcdctl}etcdctl member list | grep m3 | cut -d, -f1`);
-  const [commands] = commandsOf('etcd', 'Replacing a member');
-  await guest.run('systemctl stop etcd-m3; rm -r /var/lib/etcd-m3');
-  // etcd rejects changes until its members have been connected for 5 s.
-  for (const command of filledIn(commands, { e4e70136ef84cb82: id, '10.0.0.4': '$M3' }).trim().split('\n'))
-    await until(() => guest.run(`${etcdctl}${command} | tee printed`), SLOWLY);
-  await guest.run('grep ^ETCD_ printed >> /etc/holdfast/m3.env; systemctl start etcd-m3');
-  // Now there is no quorum without the new member.
-  await guest.run('systemctl stop etcd-m2');
-  await acquire('replaced');
+  it("restarts etcd with today's unit, and replaces a member", async () => {
+    await guest.run('systemctl restart holdfast-etcd');
+    const environment = `export ETCDCTL_ENDPOINTS=https://${M1}:2379
+      export ETCDCTL_{CACERT=/etc/holdfast/ca.crt,CERT=/etc/holdfast/tls.crt,KEY=/etc/holdfast/tls.key}`;
+    const id = await until(
+      () => guest.run(`${environment}\netcdctl member list | grep m3 | cut -d, -f1`),
+      SLOWLY,
+    );
+    await guest.run('systemctl stop m3-holdfast-etcd; rm -r /var/lib/m3-holdfast-etcd');
+    const [commands] = commandsOf('etcd', 'Replacing a member');
+    await changeMembers(environment, filledIn(commands, { e4e70136ef84cb82: id, '10.0.0.4': M3 }));
+    await guest.run('grep ^ETCD_ printed >> /etc/m3-holdfast/etcd.env; systemctl start m3-holdfast-etcd');
+    // Now there is no quorum without the new member.
+    await guest.run('systemctl stop m2-holdfast-etcd');
+    await expectToBeHeld(held);
+  });
 });
