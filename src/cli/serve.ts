@@ -11,7 +11,7 @@ import type { Settings } from '../platform/config/settings.ts';
 import { ConfigError } from '../platform/config/error.ts';
 import { hasByteOrderMark } from '../platform/config/secret.ts';
 import { announceListening, openLog } from '../platform/log.ts';
-import { serve, type Server } from '../main.ts';
+import { serve, type Server, serveTests, type TestServer } from '../main.ts';
 import { FolderLockError } from '../storage/embedded/folder-lock.ts';
 import { endTransactions } from '../storage/embedded/open-transactions.ts';
 import { ShardError } from '../storage/store.ts';
@@ -19,7 +19,7 @@ import { ClusterMismatch } from '../storage/slots/bootstrap.ts';
 import { CommandError, Exit, ignoreOutputErrors, onHangup } from './exit.ts';
 
 /** A part of the service failed. The process supervisor should start it again. */
-export const EXIT_FAILED = 1;
+const EXIT_FAILED = 1;
 
 /** How long an exit waits for writes to the embedded shards and the audit log. */
 const LAST_WRITES_MS = 2_000;
@@ -81,6 +81,17 @@ export async function runService(
   }
   announceListening(settings.log, server.url);
   if (isReloadDue) server.reload();
+}
+
+/** Starts the server of `holdfast test-server`. It logs only errors, and a failure ends the process. */
+export function startTestServer(settings: Settings): Promise<TestServer> {
+  const log = openLog('pretty', 'error');
+  const failed = (error: Error): void => {
+    log.fatal({ err: error }, 'the test server failed');
+    void exit(EXIT_FAILED);
+  };
+  process.on('uncaughtException', failed);
+  return serveTests(settings, log, failed);
 }
 
 /** Returns a function that exits the process. Calls after the first one are ignored. */

@@ -5,44 +5,39 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { isatty } from 'node:tty';
-import { serveTests } from '../../main.ts';
 import { readSettings, type Settings } from '../../platform/config/settings.ts';
 import { LIMITS } from '../../platform/limits.ts';
-import { openLog } from '../../platform/log.ts';
 import { VERSION } from '../../platform/version.ts';
 import { ignoreOutputErrors } from '../exit.ts';
-import { exit, EXIT_FAILED } from '../serve.ts';
 import { respondTo } from './commands.ts';
 import { makeTemporaryFolder, removeAtExit } from './folder.ts';
 import { Services } from './services.ts';
 
+/** Read before the server's code loads, during which the parent may end. */
+const PARENT = process.ppid;
 const PARENT_POLL_MS = 250;
 
 export async function runTestServer(): Promise<void> {
+  // A static import would split the bundle's file of `holdfast serve` in two.
+  const { exit, startTestServer } = await import('../serve.ts');
+  const end = (): void => void exit(0);
   ignoreOutputErrors();
-  endWithParent();
-  const log = openLog('pretty', 'error');
-  const failed = (error: unknown): void => {
-    log.fatal({ err: error }, 'the test server failed');
-    void exit(EXIT_FAILED);
-  };
-  process.on('uncaughtException', failed);
+  endWithParent(end);
   const folder = makeTemporaryFolder();
-  const server = await serveTests(settingsIn(folder), log, failed);
+  const server = await startTestServer(settingsIn(folder));
   removeAtExit(folder);
   const services = new Services(server);
   print({ version: VERSION, url: server.url });
   for await (const line of linesOf(process.stdin)) print(await respondTo(line, services));
-  process.stdout.write('', () => void exit(0));
+  process.stdout.write('', end);
 }
 
-function endWithParent(): void {
+function endWithParent(end: () => void): void {
   // Standard input normally closes with the parent, but a process that it has forked may keep the pipe open.
-  const parent = process.ppid;
-  setInterval(() => process.ppid === parent || void exit(0), PARENT_POLL_MS);
-  process.on('SIGTERM', () => void exit(0));
+  setInterval(() => process.ppid === PARENT || end(), PARENT_POLL_MS);
+  process.on('SIGTERM', end);
   // Ctrl-C reaches the whole process group. The parent may be a debugger's prompt, or still have tests to clean up.
-  process.on('SIGINT', () => isatty(0) && void exit(0));
+  process.on('SIGINT', () => isatty(0) && end());
 }
 
 /** The environment is ignored, because its settings are meant for a real server. */
