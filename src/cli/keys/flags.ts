@@ -4,9 +4,11 @@ import { DEFAULT_NAMESPACE } from '../../platform/config/access/keys.ts';
 import { RIGHTS } from '../../platform/config/access/rights.ts';
 import { environmentName } from '../../platform/config/settings.ts';
 import { TIME_FORMS } from '../times.ts';
-import { createKey, type CreateOptions, type FileOptions, listKeys, type Output, revokeKey } from './keys.ts';
+import type { CreateOptions, FileOptions, Output } from './keys.ts';
 
 const FILE = 'keys.yaml';
+
+const load = () => import('./keys.ts');
 
 const output: Output = {
   write: (line) => void process.stdout.write(`${line}\n`),
@@ -35,12 +37,12 @@ export function addKeys(program: Command): void {
     .option('--right <right>', `one of ${RIGHTS.join(', ')} (repeatable; default: lock)`, append)
     .option('--expires <time>', `${TIME_FORMS}, or days such as 90d`)
     .option('--comment <text>', 'comment to store with the key')
-    .action((options: CreateOptions) => createKey(options, output, Date.now()));
+    .action(async (options: CreateOptions) => (await load()).createKey(options, output, Date.now()));
   withFile(keys.command('list').description('list the keys, without secrets')).action(
-    (options: FileOptions) => listKeys(options, output, Date.now()),
+    async (options: FileOptions) => (await load()).listKeys(options, output, Date.now()),
   );
   withFile(keys.command('revoke <id>').description('remove a key from the file')).action(
-    (id: string, options: FileOptions) => revokeKey(id, options, output),
+    async (id: string, options: FileOptions) => (await load()).revokeKey(id, options, output),
   );
 }
 
