@@ -9,7 +9,7 @@
 import { createPrivateKey, randomBytes, X509Certificate } from 'node:crypto';
 import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { z } from 'zod';
+import * as z from 'zod';
 import { makeKey } from '../../platform/config/access/keys.ts';
 import { readText } from '../../platform/config/text-file.ts';
 import { newAuthority, validFor, type Validity } from '../authority.ts';
