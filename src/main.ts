@@ -400,6 +400,8 @@ function createFront(services: Services): Front {
   core.routing.countError = (kind, code) => own.countOp(kind, CODES[code].wire);
   core.cluster.space = () => resourceUses(writers.slice(1), list.names);
   services.audit?.followSpace(core.cluster.space);
+  core.cluster.expiries = () =>
+    services.secrets.watcher.report().flatMap(({ expiries }) => Object.entries(expiries));
   const sources = metricsSources(services, writers);
   const balancer = new Balancer(core, settings.balanceConnections === 'on');
   const metrics = new Metrics({ ...sources, balancing: balancer.counts });

@@ -48,8 +48,6 @@ export class ServerSecrets {
   /** Also loads the changes since the files were first read. */
   watch(users: Users): Promise<void> {
     this.users = users;
-    users.front.cluster.expiries = () =>
-      this.watcher.report().flatMap(({ expiries }) => Object.entries(expiries));
     return this.watcher.start();
   }
 
