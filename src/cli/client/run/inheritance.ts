@@ -85,7 +85,8 @@ function signalsIn(line: string): number[] {
  * Leaves out Node's own descriptors:
  * - event queues
  * - pipes of which it has both ends, unless the parent has them too, as with the job server of make(1)
- * - devices that it opened after its event queues: /dev/null and the terminal, for standard error
+ * - whatever it opened after its event queues: /dev/null, the terminal, or a file that another thread has open for a
+ *   moment. That file's number could belong to the connection to the service by the time the command starts
  */
 function inheritedDescriptors(): number[] {
   if (!HAS_PROC) return readdirSync('/dev/fd').map(Number).filter(isFileOrPipe);
@@ -96,8 +97,7 @@ function inheritedDescriptors(): number[] {
   const lastQueue = Math.max(...own.filter(([, target]) => isEventQueue(target)).map(([fd]) => fd));
   const isNodes = (fd: number, target: string): boolean => {
     if (target.startsWith('pipe:')) return hasBothEnds(target) && !parents.has(target);
-    if (target.startsWith('/dev/')) return fd > lastQueue && (flagsOf(fd) & O_CLOEXEC) !== 0;
-    return isEventQueue(target);
+    return isEventQueue(target) || (fd > lastQueue && (flagsOf(fd) & O_CLOEXEC) !== 0);
   };
   return own.filter(([fd, target]) => !isNodes(fd, target)).map(([fd]) => fd);
 }
@@ -116,9 +116,10 @@ function targetsOf(pid: number): Map<number, string> {
   return targets;
 }
 
+/** A descriptor that has been closed meanwhile counts as closed on exec. */
 function flagsOf(fd: number): number {
   const flags = /^flags:\s+(\d+)/m.exec(readProcFile(process.pid, `fdinfo/${fd}`) ?? '')?.[1];
-  return parseInt(flags ?? '0', 8);
+  return flags === undefined ? O_CLOEXEC : parseInt(flags, 8);
 }
 
 function isFileOrPipe(fd: number): boolean {
