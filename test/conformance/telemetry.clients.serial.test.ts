@@ -154,16 +154,13 @@ describe.concurrent.for(PLAYERS)('$name', ({ name, isMissing }) => {
   });
 
   // The binary protocol has no traceparent.
-  test(
-    "the server's spans are children of the acquires",
-    { ...inOrder, skip: isMissing || name === 'TypeScript' },
-    async () => {
+  if (name !== 'TypeScript')
+    test("the server's spans are children of the acquires", inOrder, async () => {
       expect(acquiresSent).not.toEqual([]);
       const hasChild = ({ traceId, spanId }: PlayedSpan): boolean =>
         collector.spans.some((span) => span.traceId === traceId && span.parentSpanId === spanId);
       await until(() => expect(acquiresSent.filter((span) => !hasChild(span))).toEqual([]), SOON);
-    },
-  );
+    });
 
   test('scopes, kinds, units and buckets are the same, and nothing has a secret', inOrder, async () => {
     const { spans, points, lockTokens } = await players.get(name)!.play([]);
