@@ -1,6 +1,5 @@
 /** `--ca` and HOLDFAST_CA: an authority that the commands trust besides Node's own. */
 import { X509Certificate } from 'node:crypto';
-import tls from 'node:tls';
 import { PEM_CERTIFICATES } from '../../platform/config/certificate.ts';
 import { ConfigError } from '../../platform/config/error.ts';
 import { readPem } from '../../platform/config/text-file.ts';
@@ -19,6 +18,8 @@ export function trustAuthority(flag: string | undefined): void {
   const value = (flag ?? process.env['HOLDFAST_CA'])?.trim();
   if (!value || value === trusted) return;
   const certificates = certificatesIn(value, flag === undefined ? 'HOLDFAST_CA' : '--ca');
+  // Importing this makes another thread open the file of NODE_EXTRA_CA_CERTS, which `run` would take for its caller's.
+  const tls = process.getBuiltinModule('node:tls');
   tls.setDefaultCACertificates([...tls.getCACertificates(), ...certificates]);
   trusted = value;
 }
