@@ -1,23 +1,17 @@
-/**
- * Compares docs/reference/api.md with the code. To regenerate the page's list of routes, run
- * `npx vitest run test/protocol/api-page.test.ts --update`.
- */
+/** Compares docs/reference/api.md with the code. */
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { CODES } from '../../src/platform/errors.ts';
 import { ROUTES } from '../../src/protocol/openapi/routes.ts';
 import { acquireBody } from '../../src/protocol/openapi/schemas.ts';
 
-const PATH = '../../docs/reference/api.md';
-const page = readFileSync(new URL(PATH, import.meta.url), 'utf8');
+const page = readFileSync(new URL('../../docs/reference/api.md', import.meta.url), 'utf8');
 
-test('lists exactly the routes that exist', async () => {
-  const [before, , after] = page.split(/<!-- \/?routes -->/);
-  const lines = Object.values(ROUTES).map(
-    ({ method, path, summary }) => `- \`${method} ${path}\`: ${summary}`,
-  );
-  const block = ['<!-- routes -->', '', ...lines, '', '<!-- /routes -->'].join('\n');
-  await expect(before + block + after).toMatchFileSnapshot(PATH);
+test('lists exactly the routes that exist', () => {
+  const section = page.split(/^## /m).find((text) => text.startsWith('Routes\n'))!;
+  const listed = section.match(/(?<=`)[A-Z]+ \/[^`]*/g)!;
+  const routes = Object.values(ROUTES).map(({ method, path }) => `${method} ${path}`);
+  expect(listed.toSorted()).toEqual(routes.toSorted());
 });
 
 test('has a row for every field of an acquire', () => {

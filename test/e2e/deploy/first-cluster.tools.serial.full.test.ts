@@ -15,7 +15,7 @@ import { useFolder } from '../../folder.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
 
 const PAGE = readFileSync(join(ROOT, 'docs/operating/first-cluster.md'), 'utf8');
-const PORTS = ['7420', '7421', '7422', '12379', '12380', '22379', '22380'];
+const PORTS = ['7420', '7421', '7422', '12379', '12380'];
 const END_OF_BLOCK = '-- end of block --';
 const JOB_NOTICE = /^\.\.\/page\.sh: line \d+: \d+ (Killed|Terminated) /;
 /** Also when a command fails, the shell ends what it has started. */
