@@ -90,6 +90,18 @@ test('the blocks of a session and its lock throw their loss once', async () => {
   expect(error).toBeInstanceOf(LockLostError);
 });
 
+test.for(['returns', 'throws'])("a session's block passes on the loss of work that %s", async (end) => {
+  const error = await errorOf(async () => {
+    await using session = await holdfast.session();
+    await session.using('a', {}, async ({ signal }) => {
+      await service.expire('a');
+      if (end === 'throws') signal.throwIfAborted();
+    });
+  });
+  expect(error).toBeInstanceOf(LockLostError);
+  expect(error).toMatchObject({ lock: 'a', workReturned: end === 'returns' });
+});
+
 test('a group throws a loss although another of its locks was released', async () => {
   const error = await errorOf(async () => {
     await using group = await holdfast.acquireAll(['a', 'b']);

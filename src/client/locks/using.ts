@@ -7,7 +7,7 @@ import { badRequest, HoldfastError, LockLostError, quote, sessionBound } from '.
 import { checkAcquireOptions, keepMsOf, paramsOf, wrong } from '../options.ts';
 import { isNode } from '../runtime.ts';
 import { PLAIN_PARAMS } from '../transport/call.ts';
-import { releaseQuietly, withValue } from './disposal.ts';
+import { releaseQuietly, report, withValue } from './disposal.ts';
 import type { HeldLock } from './held-lock.ts';
 import type { Keeper } from './keeper.ts';
 import type { Lock } from './lock.ts';
@@ -129,20 +129,22 @@ function checkNested({ lock, options: outer }: Use, options: AcquireOptions): vo
 
 async function run<T>(use: Use, keepMs: number, work: Work<T>): Promise<T> {
   const { lock } = use;
-  lock.claim.isInUse = true;
-  lock.claim.users++;
+  const { claim } = lock;
+  claim.isInUse = true;
+  claim.users++;
   let value: T;
   try {
     value = await work(lock);
   } catch (error) {
     const failure = lossOr(error, lock);
-    if (--lock.claim.users === 0) await end(use).catch(() => undefined);
+    if (failure instanceof LockLostError) report(claim);
+    if (--claim.users === 0) await end(use).catch(() => undefined);
     throw failure;
   }
-  const isHeld = lock.claim.isDetached || lock.remainingMs() > 0;
-  const loss = isHeld ? undefined : withValue(lock.claim.error, value);
+  const isHeld = claim.isDetached || lock.remainingMs() > 0;
+  const loss = isHeld ? undefined : withValue(report(claim), value);
   if (isHeld) use.keepMs = Math.max(use.keepMs, keepMs);
-  if (--lock.claim.users === 0) {
+  if (--claim.users === 0) {
     await end(use).catch((error: unknown) => {
       throw loss ?? withValue(error, value);
     });
