@@ -1,4 +1,5 @@
 /** `once` under fake timers, which must not share a file with clients of a real server. */
+import { once } from 'node:events';
 import { inspect } from 'node:util';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { FakeService } from '../../src/client/testing/fake-service.ts';
@@ -157,4 +158,17 @@ test('a close returns while fake time is paused and a firing waits for another l
   await holdfast.close({ graceMs: 0 });
   await blocker.release();
   expect(await firing).toEqual({ ran: true, value: 7 });
+});
+
+test('closing the service starts no waiting work, even beside a running firing', async () => {
+  const service = start();
+  const holdfast = service.client();
+  await holdfast.acquire('account');
+  const results = Promise.allSettled([
+    holdfast.using('account', { waitMs: Infinity }, never),
+    holdfast.once('report', 'monday', {}, ({ signal }) => once(signal, 'abort')),
+  ]);
+  await vi.advanceTimersByTimeAsync(1);
+  await service.close();
+  expect(await results).toMatchObject([{ reason: { code: 'closed' } }, { reason: { code: 'lock_lost' } }]);
 });

@@ -133,8 +133,8 @@ export class FakeService implements AsyncDisposable {
   /** Ends any outage, closes all clients, and ends all locks, without waiting for holders. */
   async close(): Promise<void> {
     this.endOutage();
-    await Promise.all([...this.#networks.keys()].map((client) => client.close({ graceMs: 0 })));
-    // A closed client would go on renewing the locks that a test has left in use.
+    // Any other close would let calls go on beside a running firing, and the expiries would grant them.
+    await Promise.all([...this.#networks.keys()].map((client) => client.close({ release: false })));
     await Promise.all(this.#service.heldLocks().map(({ name }) => this.expire(name)));
   }
 
