@@ -1,6 +1,7 @@
 /** `holdfast status`: the processes and shards as one server sees them, and what is wrong with them. */
 import { HoldfastError } from '../../client/index.ts';
 import type { Cluster, ProcessName, Shard } from '../../protocol/responses.ts';
+import { EXPIRY_WARNING_MS } from './expiry.ts';
 import { type Row, writeJson, writeTable } from './output.ts';
 import { clusterReader } from './read-lock.ts';
 import { withinRateLimit } from './retries.ts';
@@ -8,8 +9,6 @@ import { noticeLine, type ServiceFlags } from './service.ts';
 import { printable } from './text.ts';
 
 const TOO_OLD = 'The server is too old for holdfast status: upgrade it to 0.14.0 or later';
-/** As long as the doctor's. */
-const EXPIRY_WARNING_MS = 21 * 86_400_000;
 
 interface ProcessStatus extends Pick<ProcessName, 'address' | 'region' | 'version'> {
   readonly role: 'owner' | 'gateway';

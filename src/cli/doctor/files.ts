@@ -10,12 +10,11 @@ import { Check, type Finding } from '../../platform/finding.ts';
 import { validityOf } from '../../platform/secrets/validity.ts';
 import { defaultShardsOfServer } from '../../storage/default-shards.ts';
 import { maintenanceOf } from '../../storage/maintenance-engines.ts';
+import { EXPIRY_WARNING_MS } from '../client/expiry.ts';
 import { checkLimits } from './limits.ts';
 import type { Setup } from './setup.ts';
 
 const DAY_MS = 86_400_000;
-/** Automatic renewal usually happens 30 days before the expiry, so less means that it has failed. */
-const EXPIRY_WARNING_MS = 21 * DAY_MS;
 const IDS_SHOWN_MAX = 5;
 
 export interface CheckedFiles {
