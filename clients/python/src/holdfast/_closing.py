@@ -45,16 +45,9 @@ class Closing:
         job = Job(acquire, undo=lambda _result: None)
         try:
             self._standbys.add(job)
-            job.start()
-            await job.join()
-        except asyncio.CancelledError:
-            job.abandon()
-            raise
+            return await job.run(if_abandoned=ClosedError)
         finally:
             self._standbys.discard(job)
-        if isinstance(job.error, asyncio.CancelledError):
-            raise ClosedError
-        return job.result()
 
     async def close(self, release: bool, grace: float | None, blocked_thread: int | None) -> None:
         """For an asyncio task. A firing on `blocked_thread` can't end before this call has."""

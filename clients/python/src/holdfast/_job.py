@@ -67,6 +67,18 @@ class Job[T]:
             self._notify = lambda: end.resolve(None)
             await end
 
+    async def run(self, if_abandoned: type[Exception]) -> T:
+        """Runs it as a part of the calling job, which gets that error if someone else abandons it."""
+        try:
+            self.start()
+            await self.join()
+        except asyncio.CancelledError:
+            self.abandon()
+            raise
+        if isinstance(self.error, asyncio.CancelledError):
+            raise if_abandoned
+        return self.result()
+
     def abandon(self) -> None:
         """The caller was interrupted. A job without `undo`, such as a release, runs to its end."""
         if self._undo is None:

@@ -49,13 +49,6 @@ async def until_stopped[T](work: Work[T], stop: Stop, loop: asyncio.AbstractEven
 
     timer = loop.call_later(limits.TICK, check)
     try:
-        job.start()
-        await job.join()
-    except asyncio.CancelledError:
-        job.abandon()
-        raise
+        return await job.run(if_abandoned=StoppedError)
     finally:
         timer.cancel()
-    if isinstance(job.error, asyncio.CancelledError):
-        raise StoppedError
-    return job.result()
