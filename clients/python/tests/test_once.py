@@ -12,6 +12,7 @@ import pytest
 from scripted import PATIENCE, Service
 
 from holdfast import AsyncHoldfast, AsyncLock, ClosedError, Holdfast, HoldfastError, Lock, LockLostError
+from holdfast._errors import contexts_of
 
 
 def generator(_lock: object) -> Iterator[None]:
@@ -175,6 +176,31 @@ def test_work_is_cancelled_once(service: Service, cancels: int) -> None:
 
     asyncio.run(main())
     assert sorted(rolled_back) == sorted(names)
+
+
+def test_only_the_first_and_the_last_cancellation_are_kept(service: Service) -> None:
+    """anyio, and so FastAPI, cancels a task in every turn of the loop until it ends."""
+    started, rolled_back = asyncio.Event(), asyncio.Event()
+
+    async def work(_lock: AsyncLock) -> None:
+        try:
+            started.set()
+            await asyncio.sleep(PATIENCE)
+        finally:
+            await rolled_back.wait()
+
+    async def main() -> None:
+        firing = asyncio.create_task(AsyncHoldfast(service.url).once("job", "monday", work))
+        await started.wait()
+        for turn in range(10):
+            firing.cancel(turn)
+            await asyncio.sleep(0)
+        rolled_back.set()
+        with pytest.raises(asyncio.CancelledError) as caught:
+            await firing
+        assert [error.args for error in contexts_of(caught.value)] == [(9,), (0,)]
+
+    asyncio.run(main())
 
 
 def test_a_signal_handler_does_not_wait_for_the_firing_that_it_has_paused(

@@ -5,6 +5,7 @@ import subprocess
 import sys
 from contextlib import ExitStack
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from opentelemetry import trace
@@ -52,6 +53,16 @@ def test_the_api_without_a_provider_reports_nothing(service: Service, client: Ho
     assert "traceparent" not in service.next("acquire")
 
 
+def test_a_provider_need_not_be_hashable(
+    client: Holdfast, recorder: Recorder, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Logfire's providers are dataclasses."""
+    provider = SimpleNamespace(get_tracer=trace.get_tracer_provider().get_tracer)
+    monkeypatch.setattr(trace, "get_tracer_provider", lambda: provider)
+    client.acquire("a").release()
+    assert recorder.names == ["holdfast.acquire"]
+
+
 def test_an_interrupt_during_an_export_leaves_nothing_held(
     service: Service, client: Holdfast, recorder: Recorder
 ) -> None:
@@ -70,6 +81,19 @@ def test_blocks_that_end_out_of_order_leave_no_span_current(client: Holdfast, re
         assert trace.get_current_span() is inner
     assert trace.get_current_span() is trace.INVALID_SPAN
     assert recorder.names.count("holdfast.using") == 2
+
+
+@pytest.mark.usefixtures("recorder")
+def test_a_task_that_outlives_a_block_keeps_its_own_span(client: Holdfast) -> None:
+    def task() -> None:
+        with trace.get_tracer("program").start_as_current_span("task") as span:
+            with client.lock("b"):
+                pass
+            assert trace.get_current_span() is span
+
+    with client.lock("a"):
+        inherited = contextvars.copy_context()
+    inherited.run(task)
 
 
 def test_a_block_may_end_in_another_context(

@@ -23,7 +23,7 @@ from ._naming import Naming, namer_of
 from ._once import Firing, OnceResult, is_cancellation
 from ._options import LockOptions, Seconds, name_of, names_of
 from ._stop import Stop, StoppedError, is_stopped, with_stop
-from ._telemetry import WorkSpan
+from ._telemetry import WorkSpan, ending
 from ._values import Handle, LockState, state_of
 from ._watch import Watch
 from ._work import Returned, check_decorated, check_work
@@ -66,7 +66,9 @@ async def _in_own_task(work: Awaitable[None], cancelled: asyncio.Event) -> None:
         try:
             await (_WorkEnd(task, cancelled) if cancellation is None else asyncio.wait([task]))
         except asyncio.CancelledError as caught:
-            caught.__context__, cancellation = cancellation, caught
+            # anyio cancels in every turn of the loop, so only the first and the last are kept.
+            caught.__context__ = cancellation and (cancellation.__context__ or cancellation)
+            cancellation = caught
     if cancellation is None and not task.cancelled():
         return task.result()
     # Threads of the work may outlast its task.
@@ -243,14 +245,8 @@ async def _leave[H: _Awaiting](
     entry.has_failed = error is not None
     entry.is_left = True
     for held in context._take(entry):
-        try:
+        with ending(held._span, error):
             await held.__aexit__(kind, error, traceback)
-        except BaseException as raised:
-            if held._span is not None:
-                held._span.end(raised)
-            raise
-        if held._span is not None:
-            held._span.end(error)
 
 
 class AsyncLockContext[H: _Awaiting](Blocks[H]):

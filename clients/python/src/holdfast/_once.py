@@ -22,7 +22,7 @@ from ._job import Work
 from ._loop import now
 from ._options import LockOptions, name_of, params_of, seconds_of, string_of
 from ._stop import Stop, StoppedError, checked_stop, is_stopped, until_stopped
-from ._telemetry import WorkSpan
+from ._telemetry import WorkSpan, ending
 from ._work import Returned, check_work, is_generator
 
 
@@ -95,15 +95,9 @@ class Firing[R]:
     @contextmanager
     def attempt(self) -> Iterator[None]:
         """Encloses the block of the job's lock, and raises unless the firing is done afterwards."""
-        span = self._span = WorkSpan.start("firing", [self._name], self._params.fields["firing"])
-        try:
+        self._span = WorkSpan.start("firing", [self._name], self._params.fields["firing"])
+        with ending(self._span):
             yield from self._attempt()
-        except BaseException as error:
-            if span is not None:
-                span.end(error)
-            raise
-        if span is not None:
-            span.end(None)
 
     def _attempt(self) -> Iterator[None]:
         try:

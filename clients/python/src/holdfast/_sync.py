@@ -20,7 +20,7 @@ from ._naming import Naming, namer_of
 from ._once import Firing, OnceResult
 from ._options import LockOptions, Seconds, name_of, names_of
 from ._stop import Stop, StoppedError, is_stopped, with_stop
-from ._telemetry import WorkSpan
+from ._telemetry import WorkSpan, ending
 from ._threads import new_waiter
 from ._values import Handle, LockState, state_of
 from ._watch import Watch
@@ -149,14 +149,8 @@ def _leave[H: _Blocking](
     entry.has_failed = error is not None
     entry.is_left = True
     for held in context._take(entry):
-        try:
+        with ending(held._span, error):
             held.__exit__(kind, error, traceback)
-        except BaseException as raised:
-            if held._span is not None:
-                held._span.end(raised)
-            raise
-        if held._span is not None:
-            held._span.end(error)
 
 
 class LockContext[H: _Blocking](Blocks[H]):

@@ -8,8 +8,9 @@ never runs on the runtime's thread, and its exceptions reach no caller.
 from __future__ import annotations
 
 import sys
-from collections.abc import Sequence
-from functools import lru_cache, partial
+from collections.abc import Iterator, Sequence
+from contextlib import AbstractContextManager, contextmanager, nullcontext
+from functools import partial
 from typing import Any, NamedTuple, Self
 
 from . import _runtime
@@ -28,6 +29,7 @@ _BUCKETS = (0.001, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 
 _EXPECTED = ("acquired", "completed", "lock_held", "wait_timeout", "already_succeeded", "cancelled")
 # In the context of a block, it leads to the block's `WorkSpan`.
 _WORK_KEY = "holdfast-work"
+_NO_SPAN = nullcontext()
 
 
 class Subject(NamedTuple):
@@ -107,13 +109,20 @@ def _provider(api: str, getter: str) -> Any:
     return None if type(provider).__module__.startswith(api) else provider
 
 
-@lru_cache(maxsize=1)
+# The last providers and their telemetry. `lru_cache` would reject Logfire's, which are not hashable.
+_last: tuple[Any, Any, Telemetry | None] = None, None, None
+
+
 def _telemetry_of(traces: Any, metrics: Any) -> Telemetry | None:
+    global _last
     if traces is None and metrics is None:
         return None
-    return Telemetry(
-        traces and traces.get_tracer(_SCOPE), metrics and _Instruments(metrics.get_meter(_SCOPE))
-    )
+    last_traces, last_metrics, telemetry = _last
+    if traces is not last_traces or metrics is not last_metrics:
+        tracer = traces and traces.get_tracer(_SCOPE)
+        telemetry = Telemetry(tracer, metrics and _Instruments(metrics.get_meter(_SCOPE)))
+        _last = traces, metrics, telemetry
+    return telemetry
 
 
 class AcquireReport:
@@ -231,12 +240,30 @@ class WorkSpan:
         with _guard:
             context = sys.modules[_CONTEXT]
             while (work := context.get_value(_WORK_KEY)) is not None and work._is_ended:
+                # A task may have outlived the block that created it, and begun a span of its own.
+                if work is not self and sys.modules[_TRACE].get_current_span() is not work._span:
+                    break
                 context.attach(work._outer)
         if error is None:
             outcome = "completed" if self.has_begun else "already_succeeded"
         else:
             outcome = _failure_of(error) if self.has_begun else _rejection_of(error)
         _end(self._span, outcome, {})
+
+
+def ending(span: WorkSpan | None, error: BaseException | None = None) -> AbstractContextManager[None]:
+    """Ends the span after the enclosed code: with what that raises, or else with `error`."""
+    return _NO_SPAN if span is None else _ending(span, error)
+
+
+@contextmanager
+def _ending(span: WorkSpan, error: BaseException | None) -> Iterator[None]:
+    try:
+        yield
+    except BaseException as raised:
+        span.end(raised)
+        raise
+    span.end(error)
 
 
 def _rejection_of(error: BaseException) -> str:
