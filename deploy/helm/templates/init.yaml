@@ -7,6 +7,15 @@ It is no hook, because `helm install --wait` runs those only after the servers a
 {{- if include "holdfast.createsCluster" . }}
 {{- $name := printf "%s-init" (include "holdfast.fullname" .) -}}
 {{- $record := printf "%s-cluster" (include "holdfast.fullname" .) -}}
+{{- $namespace := include "holdfast.namespace" . -}}
+{{- /* Without its record, a finished Job is the only sign of a cluster, and this upgrade may replace that Job. */ -}}
+{{- if and .Release.IsUpgrade (not (lookup "v1" "ConfigMap" $namespace $record)) -}}
+  {{- range (lookup "batch/v1" "Job" $namespace "").items -}}
+    {{- if and (regexMatch (printf "^%s-[0-9a-f]{8}$" $name) .metadata.name) (.status).succeeded -}}
+      {{- fail (printf "the ConfigMap %s is missing, so on empty shards this upgrade would create a second cluster. To keep your cluster, first run: kubectl --namespace %s create configmap %s (to start over instead, delete the Job %s)" $record $namespace $record .metadata.name) -}}
+    {{- end -}}
+  {{- end -}}
+{{- end -}}
 {{- $account := include "holdfast.serviceAccount" . | default $name -}}
 {{- $script := printf "trap 'exit 1' TERM; until holdfast shards init --config-map %s; do sleep 2; done" $record -}}
 {{- $container := dict "name" "init" "command" (list "sh" "-c" $script) -}}
@@ -40,7 +49,7 @@ kind: RoleBinding
 metadata: {{- $metadata | nindent 2 }}
 roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ quote $name }} }
 subjects:
-  - { kind: ServiceAccount, name: {{ quote $account }}, namespace: {{ include "holdfast.namespace" . | quote }} }
+  - { kind: ServiceAccount, name: {{ quote $account }}, namespace: {{ quote $namespace }} }
 ---
 {{- /* A Job's pod can't be changed, so another pod needs another name. */}}
 apiVersion: batch/v1

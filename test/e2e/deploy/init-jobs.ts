@@ -36,6 +36,35 @@ async function runJobOnce(
   });
 }
 
+/** No controller runs beside this API server. */
+async function finishJob(k: (words: string) => Promise<string>): Promise<void> {
+  const job = (await k('get jobs --output name')).trim();
+  await k(`patch ${job} --subresource status --type merge --patch '{"status":{"succeeded":1}}'`);
+}
+
+/** Returns the command that the rejection of an upgrade recommends. */
+async function adviceOf(upgrade: Promise<string>): Promise<string> {
+  const output = await upgrade.catch(String);
+  expect(output).toContain('would create a second cluster');
+  return /(?<=first run: )[^(]+/.exec(output)![0];
+}
+
+/** A Job that can't check the record, or can't write one, creates no cluster. */
+async function expectNoClusterWithoutAccess(
+  k: (words: string) => Promise<string>,
+  runJob: () => Promise<Ran>,
+): Promise<void> {
+  await k('delete configmap holdfast-cluster');
+  const allow = (verb: string): Promise<string> =>
+    k(
+      `patch role holdfast-init --type json --patch '[{"op":"add","path":"/rules/0/verbs","value":["${verb}"]}]'`,
+    );
+  await allow('list');
+  expect(await runJob()).toMatchObject(failure("can't read the ConfigMap"));
+  await allow('get');
+  expect(await runJob()).toMatchObject(failure("can't write the ConfigMap"));
+}
+
 /** @param startOver the guide's commands */
 export async function rehearseInitJobs(
   shell: (commands: string) => Promise<string>,
@@ -68,6 +97,16 @@ export async function rehearseInitJobs(
   expect(await runJob('next')).toMatchObject({ code: 0 });
   expect(await recorded()).toBe(first);
 
+  // A finished Job shows that there was a cluster, so an upgrade without the record is rejected until that is back.
+  await finishJob(k);
+  await k('delete configmap holdfast-cluster');
+  const upgrade = (): Promise<string> => helm(`upgrade ${chart} --set image.tag=later`);
+  await shell(await adviceOf(upgrade()));
+  await upgrade();
+  expect(await runJob('later')).toMatchObject({ code: 0 });
+  expect(await recorded()).toBe(first);
+  await finishJob(k);
+
   // Starting over makes a new Job, because a finished one never runs again. It records the new cluster.
   await useEmptyEtcd(folder);
   const jobUid = (): Promise<string> => k('get jobs --output jsonpath={.items[*].metadata.uid}');
@@ -75,10 +114,10 @@ export async function rehearseInitJobs(
   await shell(
     startOver
       .replaceAll('--namespace holdfast', '--namespace init')
-      .replace('--values my-values.yaml', `${values} --set image.tag=next`),
+      .replace('--values my-values.yaml', `${values} --set image.tag=later`),
   );
   expect(await jobUid()).not.toContain(finished);
-  const restarted = await runJob('next');
+  const restarted = await runJob('later');
   const id = await recorded();
   expect(restarted).toMatchObject({ code: 0, stdout: `the shards have cluster ${id}\n` });
   expect(id).not.toBe(first);
@@ -92,18 +131,8 @@ export async function rehearseInitJobs(
   expect(await runJob('synced')).toMatchObject(failure('the ConfigMap holdfast-cluster shows'));
   expect(await recorded()).toBe(id);
 
-  // Nor does a Job that can't check the record, or can't write one.
-  await k('delete configmap holdfast-cluster');
-  const allow = (verb: string): Promise<string> =>
-    k(
-      `patch role holdfast-init --type json --patch '[{"op":"add","path":"/rules/0/verbs","value":["${verb}"]}]'`,
-    );
-  await allow('list');
-  expect(await runJob('synced')).toMatchObject(failure("can't read the ConfigMap"));
-  await allow('get');
-  expect(await runJob('synced')).toMatchObject(failure("can't write the ConfigMap"));
-  const expecting = await holdfast(['shards', 'init', '--shards', 'shards.yaml'], folder, {
-    HOLDFAST_CLUSTER_ID: id,
-  });
+  await expectNoClusterWithoutAccess(k, () => runJob('synced'));
+  const withId = { HOLDFAST_CLUSTER_ID: id };
+  const expecting = await holdfast(['shards', 'init', '--shards', 'shards.yaml'], folder, withId);
   expect(expecting).toMatchObject(failure('the shards are empty'));
 }
