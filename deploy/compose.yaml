@@ -170,6 +170,8 @@ services:
     healthcheck:
       <<: *healthcheck
       test: [CMD, node, /holdfast/deploy/container/health.js, /readyz, '9420']
+      # With one broker, the first start creates the topics only after a minute.
+      start_period: 300s
 
 volumes:
   s0:
