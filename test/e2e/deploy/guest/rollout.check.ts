@@ -25,7 +25,11 @@ async function holdBallast(): Promise<void> {
     const headers = { authorization: 'Bearer ${chart.apiKey}', 'content-type': 'application/json' };
     const response = await fetch('${chart.url}/v1/batch', { method: 'POST', headers, body: JSON.stringify({ ops }) });
     const text = await response.text();
-    if (!response.ok) throw new Error(text);
+    if (response.ok) continue;
+    if (response.status !== 503) throw new Error(text);
+    // A busy server sheds a batch as a whole.
+    batch--;
+    await new Promise((resolve) => setTimeout(resolve, 1000));
   }`;
   await guest.run(`node --input-type module <<'END'\n${script}\nEND`);
 }

@@ -38,6 +38,7 @@ beforeAll(async () => {
     'test',
     'harness',
     'loadtest',
+    'tools',
     'docs',
     'package.json',
     'tsconfig.json',
