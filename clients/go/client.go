@@ -27,9 +27,7 @@ import (
 
 // Client talks to one Holdfast service over one WebSocket. It is safe for concurrent use.
 type Client struct {
-	conn         *connection
-	closing      context.Context // ends when Close begins, after any running firings
-	beginClosing context.CancelFunc
+	conn *connection
 
 	// These are guarded by conn.mu.
 	held          map[string]*Lock // what renews itself, by lock token or session id
@@ -64,7 +62,6 @@ func New(url string, options ...Option) (*Client, error) {
 	c := &Client{held: map[string]*Lock{}, bound: map[string]*Lock{}, firings: map[*Lock]bool{}}
 	c.subscriptions, c.queues = map[string]*subscription{}, map[string]*longQueue{}
 	c.expiries.readAt, c.renewals.readAt = time.Now(), time.Now()
-	c.closing, c.beginClosing = context.WithCancel(context.Background())
 	c.conn = &connection{settings: s, listener: c, open: map[uint64]*call{}, lastID: ping.ID, lockTimeLeft: Forever}
 	c.conn.cluster = newCluster(s, c.conn.leaveOlderCopy)
 	c.conn.agenda.moving, c.conn.agenda.unconfirmed = map[*call]bool{}, map[*call]bool{}

@@ -113,7 +113,6 @@ func (c *Client) firingEnded(lock *Lock) {
 }
 
 func (c *Client) shutDown(p closeParams) {
-	c.beginClosing()
 	c.conn.mu.Lock()
 	c.conn.beginClosing()
 	held := c.allHeld()
