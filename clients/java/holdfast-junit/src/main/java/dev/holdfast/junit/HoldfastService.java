@@ -3,6 +3,7 @@ package dev.holdfast.junit;
 import static java.util.Objects.requireNonNull;
 
 import dev.holdfast.Holdfast;
+import java.lang.reflect.Constructor;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
@@ -13,6 +14,8 @@ import org.junit.jupiter.api.extension.AfterEachCallback;
 import org.junit.jupiter.api.extension.BeforeAllCallback;
 import org.junit.jupiter.api.extension.BeforeEachCallback;
 import org.junit.jupiter.api.extension.ExtensionContext;
+import org.junit.jupiter.api.extension.InvocationInterceptor;
+import org.junit.jupiter.api.extension.ReflectiveInvocationContext;
 
 /**
  * A lock service on a real Holdfast server, which is empty at the start of each test.
@@ -31,11 +34,19 @@ import org.junit.jupiter.api.extension.ExtensionContext;
  * {@link IllegalStateException} if the program is missing or rejects the call.
  */
 public final class HoldfastService
-    implements BeforeAllCallback, BeforeEachCallback, AfterEachCallback {
+    implements BeforeAllCallback, InvocationInterceptor, BeforeEachCallback, AfterEachCallback {
   /** JUnit calls both callbacks of a test on one thread. */
   private final ReentrantLock turn = new ReentrantLock();
 
   private final List<Holdfast> clientsOfTest = new ArrayList<>();
+
+  /** The clients of the instance that a thread has constructed for its next test. */
+  private final ThreadLocal<List<Holdfast>> clientsOfInstance =
+      ThreadLocal.withInitial(ArrayList::new);
+
+  /** Bound while JUnit constructs an instance, which it may do during another test. */
+  private final ScopedValue<List<Holdfast>> constructing = ScopedValue.newInstance();
+
   private volatile boolean isShared;
   private Map<?, ?> opened;
 
@@ -52,7 +63,10 @@ public final class HoldfastService
     return (String) opened().get("apiKey");
   }
 
-  /** Returns a new client. If a test is running, its end closes the client without a wait. */
+  /**
+   * Returns a new client. If a test or the constructor of its own instance makes it, the test's end
+   * closes it without a wait.
+   */
   public Holdfast client() {
     return client(UnaryOperator.identity());
   }
@@ -60,7 +74,7 @@ public final class HoldfastService
   /** Like {@link #client()}, with options such as {@code builder -> builder.timeout(…)}. */
   public synchronized Holdfast client(UnaryOperator<Holdfast.Builder> options) {
     Holdfast client = options.apply(Holdfast.builder(url()).apiKey(apiKey())).connect();
-    clientsOfTest.add(client);
+    constructing.orElse(clientsOfTest).add(client);
     return client;
   }
 
@@ -90,6 +104,17 @@ public final class HoldfastService
   @Override
   public void beforeAll(ExtensionContext context) {
     isShared = true;
+    // An instance that exists by now serves all tests of its class.
+    clientsOfInstance.remove();
+  }
+
+  @Override
+  public <T> T interceptTestClassConstructor(
+      Invocation<T> invocation,
+      ReflectiveInvocationContext<Constructor<T>> constructor,
+      ExtensionContext context)
+      throws Throwable {
+    return ScopedValue.where(constructing, clientsOfInstance.get()).call(invocation::proceed);
   }
 
   @Override
@@ -98,6 +123,10 @@ public final class HoldfastService
     if (isShared) {
       reset();
     }
+    synchronized (this) {
+      clientsOfTest.addAll(clientsOfInstance.get());
+    }
+    clientsOfInstance.remove();
   }
 
   @Override
