@@ -27,7 +27,7 @@ final class Campaign<T extends Held, E extends Exception> {
       // Completing this removes the callbacks from the stop, which may outlast many leaderships.
       var over = new CompletableFuture<Void>();
       CompletableFuture<?> stopped = CompletableFuture.anyOf(stop, over).handle((value, e) -> null);
-      try (var scope = new InterruptScope(stopped)) {
+      try (var scope = InterruptScope.onStop(stop, stopped)) {
         wasLost = winAndLead(stopped);
       } catch (InterruptedException e) {
         if (!stop.isDone()) {

@@ -29,7 +29,7 @@ final class Firing {
     // Completing this removes the callbacks from the stop, which may outlast many firings.
     var over = new CompletableFuture<Void>();
     try (var scope =
-        new InterruptScope(CompletableFuture.anyOf(stop, over).handle((_, _) -> null))) {
+        InterruptScope.onStop(stop, CompletableFuture.anyOf(stop, over).handle((_, _) -> null))) {
       return takeTurn(stop, job);
     } catch (Exception e) {
       boolean isInterrupt =

@@ -1,6 +1,8 @@
 package dev.holdfast;
 
+import java.util.HashSet;
 import java.util.List;
+import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.atomic.AtomicReference;
@@ -19,12 +21,18 @@ public final class InterruptScope implements AutoCloseable {
   static final ThreadLocal<List<HeldLock>> JOBS =
       ThreadLocal.withInitial(CopyOnWriteArrayList::new);
 
+  /** The stops of the campaigns and firings that run on a thread. */
+  private static final ThreadLocal<Set<Object>> STOPS = ThreadLocal.withInitial(HashSet::new);
+
   private final List<HeldLock> jobs = JOBS.get();
   private final int jobsAround = jobs.size();
   private final Thread thread = Thread.currentThread();
   private final AtomicReference<State> state = new AtomicReference<>(State.OPEN);
   private final CompletableFuture<?> trigger;
   private final BooleanSupplier isRedundant;
+
+  /** Null unless this is the outermost scope of a stop. */
+  private Object ownStop;
 
   InterruptScope(CompletableFuture<?> trigger) {
     this(trigger, () -> false);
@@ -34,6 +42,18 @@ public final class InterruptScope implements AutoCloseable {
     this.trigger = trigger;
     this.isRedundant = isRedundant;
     var _ = trigger.thenRun(this::interrupt);
+  }
+
+  /**
+   * Interrupts when {@code stopped} reports the stop, unless a scope around this one will do so for
+   * the same stop. A second interrupt would cut into the work's cleanup.
+   */
+  static InterruptScope onStop(CompletableFuture<?> stop, CompletableFuture<?> stopped) {
+    boolean isOutermost = STOPS.get().add(stop);
+    boolean isCovered = !isOutermost && !stop.isDone();
+    var scope = new InterruptScope(stopped, () -> isCovered);
+    scope.ownStop = isOutermost ? stop : null;
+    return scope;
   }
 
   /**
@@ -53,6 +73,9 @@ public final class InterruptScope implements AutoCloseable {
       var _ = Thread.interrupted();
     }
     trigger.cancel(false);
+    if (ownStop != null) {
+      STOPS.get().remove(ownStop);
+    }
   }
 
   private void interrupt() {

@@ -7,7 +7,9 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.FutureTask;
 import java.util.concurrent.Semaphore;
+import java.util.concurrent.atomic.AtomicInteger;
 import org.junit.jupiter.api.Test;
 
 /** Which returns of a job count as a success. */
@@ -92,6 +94,36 @@ class FiringTest extends Scripted {
     stop.complete(null);
     confirm("failed");
     assertEquals("cancelled", firing.error().code());
+  }
+
+  @Test
+  void aJobThatSharesItsStopWithACampaignIsInterruptedOnce() throws Exception {
+    Leader<HeldLock, RuntimeException> leader =
+        _ -> client.lock("a").once("monday", stop, _ -> work());
+    var campaign =
+        new FutureTask<>(() -> {
+          client.lock("b").campaign(stop, leader);
+          return true;
+        });
+    var interrupts = new AtomicInteger();
+    Thread stopper = Thread.currentThread();
+    new Thread(campaign) {
+      @Override
+      public void interrupt() {
+        if (Thread.currentThread().equals(stopper)) {
+          interrupts.incrementAndGet();
+        }
+        super.interrupt();
+      }
+    }.start();
+    server.next("acquire").grant(HOUR_MS);
+    grantAndStart();
+    stop.complete(null);
+    mayReturn.release();
+    confirm("failed");
+    confirm("");
+    assertTrue(campaign.get());
+    assertEquals(1, interrupts.get());
   }
 
   @Test
