@@ -112,7 +112,9 @@ export class HealthMonitor {
     if (worker !== 0) return;
     if (up) this.unreadable.delete(shard);
     else this.unreadable.add(shard);
-    this.ownersChanged();
+    // The terms of the read that ends an outage arrive first, and are not sent again.
+    if (up) this.termsChanged();
+    else this.ownersChanged();
   }
 
   shardRemoved(shard: string): void {

@@ -1,7 +1,9 @@
 /** Which owners a process reports as lost. A term is written "ADDRESS[:FLAG…]", and is in shard 0 unless flagged. */
-import { beforeEach, expect, test } from 'vitest';
+import { beforeEach, expect, onTestFinished, test } from 'vitest';
 import { LOST_OWNER_MS, LostOwners } from '../../../src/api/health/lost-owners.ts';
 import { OwnerMap } from '../../../src/cluster/routing/owner-map.ts';
+import { start, stopProcesses } from '../rig/processes.ts';
+import { introduce, type Rig } from '../rig/rig.ts';
 import { SteppedClock } from '../rig/stepped-clock.ts';
 
 const SHARDS = ['s0', 's1'];
@@ -107,4 +109,21 @@ test('a shard that returns with outdated terms does not turn a clean stop into a
   see('self a:s1', { unreadable: [1] });
   see('self a:s1');
   expect(see('self')).toEqual([]);
+});
+
+test('a change during an outage counts, although a worker reports the terms before the end of the outage', async () => {
+  onTestFinished(stopProcesses);
+  const [other, self] = await start(2);
+  const { core, cluster } = self.front;
+  const report = (up: boolean): void => {
+    for (const shard of SHARDS) core.workerMessage(0, { kind: 'shard', shard, up, reason: '', detail: '' });
+  };
+  const lostAfterOutage = (...living: Rig[]): unknown => {
+    report(false);
+    introduce(...living);
+    report(true);
+    return JSON.parse(cluster.report()).lost;
+  };
+  expect(lostAfterOutage(self)).toMatchObject([{ id: other.id }]);
+  expect(lostAfterOutage(self, other)).toEqual([]);
 });
