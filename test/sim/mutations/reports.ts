@@ -45,8 +45,8 @@ export const REPORT_MUTATIONS: readonly Mutation[] = [
   {
     name: 'a listing ignores slots that no page covers',
     file: 'src/api/multi-step/listing/listing.ts',
-    find: 'if (!this.isPartial && this.hasGap(next))',
-    replace: 'if (false)',
+    find: 'const gaps = this.gapsBefore(next);',
+    replace: 'const gaps: number[] = [];',
     profile: 'side',
     seeds: 30,
   },

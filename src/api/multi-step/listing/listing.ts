@@ -156,8 +156,8 @@ class Listing {
   private termLimit = 0;
   /** 1 for each slot that a page has covered. */
   private readonly covered: Uint8Array;
-  /** The shards that were down in any step, and whose slots the page leaves out. */
-  private readonly down = new Set<string>();
+  /** By index: the names of the shards that were down in any step, and whose slots the page leaves out. */
+  private readonly down = new Map<number, string>();
   private readonly response = new OpResponse();
   private readonly page = new ListPage();
   /** Undefined if the list is complete to its end. */
@@ -188,8 +188,8 @@ class Listing {
     for (;;) {
       const step = (await this.collect(filter)) ?? this.merge();
       if (step === 'unfinished') continue;
+      if (step === 'shardDown') return shardsDown([...this.down.values()]);
       if ('shown' in step) return this.render(step);
-      if (step === GAP && this.down.size > 0) return shardsDown(this.down);
       if (!UNSERVED.has(step.code) || !this.hasTimeToRetry) return step;
       await this.backOff();
       if (signal.aborted) return { code: 'cancelled', detail: '' };
@@ -201,7 +201,7 @@ class Listing {
   private async collect(sessionFilter: Uint8Array | undefined): Promise<Rejection | undefined> {
     const { routing } = this.context;
     const { downShards } = routing;
-    for (const name of downShards.values()) this.down.add(name);
+    for (const [shard, name] of downShards) this.down.set(shard, name);
     const all = routing
       .shares(this.from.slot)
       .filter(({ shard }) => !downShards.has(shard))
@@ -230,10 +230,6 @@ class Listing {
     if (pages.code !== undefined) return { code: pages.code, detail: '' };
     for (const page of pages.body) this.addPage(page);
     return undefined;
-  }
-
-  private get isPartial(): boolean {
-    return this.query.mayBePartial && this.down.size > 0;
   }
 
   private get missing(): number {
@@ -284,13 +280,15 @@ class Listing {
     });
   }
 
-  private merge(): Merged | Rejection | 'unfinished' {
+  private merge(): Merged | Rejection | 'shardDown' | 'unfinished' {
     const { bound } = this;
     const found = bound === undefined ? this.found : this.found.filter((lock) => compare(lock, bound) <= 0);
     const sure = [...this.listed, ...found.sort(compare)];
     const shown = sure.slice(0, countThatFits(sure, this.query));
     const next = shown.length < sure.length ? shown[shown.length - 1] : bound;
-    if (!this.isPartial && this.hasGap(next)) return GAP;
+    const gaps = this.gapsBefore(next);
+    if (!this.query.mayBePartial && gaps.some((slot) => this.isDown(slot))) return 'shardDown';
+    if (gaps.some((slot) => !this.isDown(slot))) return GAP;
     const isFull = shown.length < sure.length || shown.length === this.query.limit;
     if (!bound?.isPlanned || isFull || this.steps >= LIST_STEPS_MAX) return { shown, next };
     this.continueAt(bound, sure);
@@ -304,7 +302,10 @@ class Listing {
     if ('code' in states) return states;
     const list = states.map((members) => `{${members}}`).join(',');
     const cursor = next === undefined ? '' : `,"nextCursor":"${writeCursor(next)}"`;
-    const missing = this.isPartial ? `,"missing":${JSON.stringify([...this.down])}` : '';
+    const missing =
+      this.query.mayBePartial && this.down.size > 0
+        ? `,"missing":${JSON.stringify([...this.down.values()])}`
+        : '';
     return { members: `"${this.query.listed}":[${list}]${cursor}${missing}` };
   }
 
@@ -331,13 +332,20 @@ class Listing {
     this.terms = LIMITS.listTermsMin + Math.ceil(this.missing * slotsPerLock);
   }
 
-  /** Whether some slot before `next` is covered by no page. */
-  private hasGap(next: Position | undefined): boolean {
+  /** The slots before `next` that no page covers. */
+  private gapsBefore(next: Position | undefined): number[] {
     const { covered, context } = this;
     const upTo = next === undefined ? covered.length : next.slot + (next.key.length > 0 ? 1 : 0);
-    let slot = covered.indexOf(0, this.from.slot);
-    while (slot >= 0 && slot < upTo && !context.routing.hasSlot(slot)) slot = covered.indexOf(0, slot + 1);
-    return slot >= 0 && slot < upTo;
+    const gaps: number[] = [];
+    for (let slot = this.from.slot; slot < upTo; slot++)
+      if (covered[slot] === 0 && context.routing.hasSlot(slot)) gaps.push(slot);
+    return gaps;
+  }
+
+  /** A process that has started during an outage doesn't know which slots that shard has. */
+  private isDown(slot: number): boolean {
+    const shard = this.context.routing.shardOf(slot);
+    return shard < 0 ? this.down.size > 0 : this.down.has(shard);
   }
 
   private get hasTimeToRetry(): boolean {
@@ -359,8 +367,8 @@ class Listing {
   }
 }
 
-function shardsDown(names: ReadonlySet<string>): Rejection {
-  const detail = `Shard ${[...names].join(' and ')} can't be used, so the list would be incomplete.`;
+function shardsDown(names: readonly string[]): Rejection {
+  const detail = `Shard ${names.join(' and ')} can't be used, so the list would be incomplete.`;
   return { code: 'shard_unavailable', detail };
 }
 

@@ -162,6 +162,34 @@ test('a list with gaps is not returned', async () => {
   expect([failed.status, problem.parse(await failed.json()).code]).toEqual([503, 'shard_unavailable']);
 });
 
+describe('with a shard down', () => {
+  const get = async (path: string): Promise<unknown> => (await fetch(rig.url + path)).json();
+
+  beforeEach(() => {
+    rig.front.core.workerMessage(1, { kind: 'shard', shard: 's1', up: false, reason: '', detail: 'gone' });
+  });
+
+  test('a list names it', async () => {
+    const detail = expect.stringContaining('Shard s1');
+    expect(await get('/v1/locks')).toMatchObject({ code: 'shard_unavailable', detail });
+    expect(await get('/v1/jobs?partial=true')).toEqual({ jobs: [], missing: ['s1'] });
+  });
+
+  test('a partial list waits for a slot of another shard that changes owners', async () => {
+    const slots = Uint16Array.of(5);
+    let queries = 0;
+    rig.announce(0, 'lost', slots);
+    rig.worker.uncovered.add(5);
+    rig.worker.onOp = () => {
+      if (++queries !== 3) return;
+      rig.announce(0, 'owned', slots);
+      rig.worker.uncovered.clear();
+    };
+    expect(await get('/v1/jobs?partial=true')).toEqual({ jobs: [], missing: ['s1'] });
+    expect(queries).toBeGreaterThanOrEqual(3);
+  });
+});
+
 test('sessionOwners adds the owners of sessions, and matches them, without showing a session id', async () => {
   const post = async (path: string, body: object): Promise<any> =>
     (await fetch(rig.url + path, { method: 'POST', headers: JSON_TYPE, body: JSON.stringify(body) })).json();
