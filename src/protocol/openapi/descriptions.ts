@@ -76,7 +76,7 @@ export const DESCRIPTIONS: Readonly<Record<RouteId, readonly string[]>> = {
     'several adopters wins. `idempotency_mismatch` means that the new token is in use.',
     '',
     "If the claim's owner is empty or has the form `program@host:pid`, the body's `owner` replaces it.",
-    'Without one, or until the upgrade is final, it becomes empty.',
+    'Without one, it becomes empty.',
     '',
     'A retry with the same two tokens returns 200 and ignores `ttlMs`, so it can never shorten the claim.',
     'If you give up after `outcome_unknown`, release the new token.',
@@ -95,7 +95,8 @@ export const DESCRIPTIONS: Readonly<Record<RouteId, readonly string[]>> = {
   getTopLocks: [
     "Ranks the cluster's locks that the caller may read, `by` contention, rate or time held. Each worker",
     `tracks ${LIMITS.topNamesMax} locks, and samples the counts above about ten thousand grants per`,
-    'second. Locks of similar age can swap ranks, and `holders` may be slightly stale.',
+    'second. Locks of similar age can swap ranks, and `holders` may be slightly stale. A lock whose slot',
+    'has moved is left out until its new owner ranks it.',
     '',
     '`missing` lists processes that did not respond within a second. It has `slots` during a takeover,',
     'and for `held` until repeated requests have searched all locks, about 50,000 per worker each time.',

@@ -1,11 +1,10 @@
 /** Merges the workers' statistics on busy locks into the bodies of `/v1/top` and `/v1/top/history`. */
 import { LIMITS } from '../../../../platform/limits.ts';
-import type { TopResponse, TopLock, TopQuery, TopState } from '../../../../protocol/binary/top.ts';
+import type { TopResponse, TopLock, TopQuery } from '../../../../protocol/binary/top.ts';
 import type { Top, TopHistory } from '../../../../protocol/responses.ts';
 import type { ListScope } from '../../../multi-step/listing/list-scope.ts';
 
 export const STEP_MS = 60_000;
-const FREE: TopState = { heldMs: 0, queueLength: 0, holders: [] };
 
 /** Ranks locks by contention, rate or time held. `sinceMs` is how long ago the workers were queried. */
 export function busiestOf(
@@ -14,9 +13,11 @@ export function busiestOf(
   responses: readonly TopResponse[],
   sinceMs: number,
 ): Omit<Top, 'missing'> {
-  const locks = visible(scope, responses).map(([name, parts]) => {
-    const { heldMs, heldAtLeast, queueLength, holders } =
-      parts.find(({ state }) => state !== undefined)?.state ?? FREE;
+  const locks = visible(scope, responses).flatMap(([name, parts]) => {
+    const state = parts.find((part) => part.state !== undefined)?.state;
+    // Only an earlier owner of its slot has ranked the lock, so it is unknown who holds it.
+    if (state === undefined) return [];
+    const { heldMs, heldAtLeast, queueLength, holders } = state;
     return {
       name,
       waited: sum(parts.map(({ waited }) => waited)),
