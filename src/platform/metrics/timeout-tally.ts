@@ -28,6 +28,8 @@ export interface TimeoutCounts extends Principal {
 const OTHERS: Principal = { namespace: '', principal: '' };
 
 export class TimeoutTally {
+  /** What `of` has returned last. */
+  latest: TimeoutCounts | undefined = undefined;
   private readonly byPrincipal = new Map<string, TimeoutCounts>();
 
   get isEmpty(): boolean {
@@ -41,11 +43,11 @@ export class TimeoutTally {
   of({ namespace, principal }: Principal): TimeoutCounts {
     const key = `${namespace}\0${principal}`;
     const known = this.byPrincipal.get(key);
-    if (known !== undefined) return known;
+    if (known !== undefined) return (this.latest = known);
     if (this.byPrincipal.size >= TIMEOUT_SERIES_MAX && namespace !== '') return this.of(OTHERS);
     const counts = { namespace, principal, expired: 0, waitTimeouts: 0, samples: [] };
     this.byPrincipal.set(key, counts);
-    return counts;
+    return (this.latest = counts);
   }
 
   add(all: readonly TimeoutCounts[]): void {
@@ -58,6 +60,8 @@ export class TimeoutTally {
   }
 
   clear(): void {
-    if (!this.isEmpty) this.byPrincipal.clear();
+    if (this.isEmpty) return;
+    this.byPrincipal.clear();
+    this.latest = undefined;
   }
 }
