@@ -38,7 +38,8 @@ describe.skipIf(etcdMissing)('with a shard down', () => {
     for (const name of ['Locks', 'Contention', 'Shards', 'Access', 'Overview']) {
       await page.getByRole('navigation').getByRole('link', { name }).click();
       await page.getByRole('heading', { name, level: 1 }).waitFor();
-      await page.getByText("Shard s1 can't be used").waitFor();
+      // The error of a listing may name the shard too.
+      await page.getByRole('list', { name: 'What is wrong' }).getByText("Shard s1 can't be used").waitFor();
       expect(await page.locator('.state.good').count(), name).toBe(0);
       expect(await page.getByText('overload').count(), name).toBe(0);
     }
