@@ -127,3 +127,6 @@ it('a process that has yielded gets no slots on a shard that is added', () =>
 
 it('a shard is accepted again after a process missed its whole halt', () =>
   expectSeedsPass(1_020, 1, 'restores'));
+
+it('the probe of the quotas ends in time after a long pause between its requests', () =>
+  expectSeedsPass(514000139, 1, 'successors', ['codecs', 'quotas', 'places', 'audit', 'shardOrder']));

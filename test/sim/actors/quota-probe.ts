@@ -44,7 +44,8 @@ export function checkQuotas(cluster: Cluster, client: Client): void {
 /** For runs without the side load: uses the quota up with claims that expire, and checks it at the end. */
 export function exhaustQuota(cluster: Cluster, client: Client): void {
   client.after(client.random.delay(EVERY_MS), () => {
-    if (client.stopped) return client.after(REST_MS, () => checkQuotas(cluster, client));
+    if (client.stopped)
+      return client.after(client.stoppedAt + REST_MS - client.now, () => checkQuotas(cluster, client));
     const claim = client.newClaim(`${SIDE_PREFIX}${client.random.below(2 * SIDE_LOCKS)}`);
     client.sendUnrecorded({ op: 'acquire', name: claim.name, claim, ttlMs: LIMITS.ttlMsMin });
     exhaustQuota(cluster, client);
