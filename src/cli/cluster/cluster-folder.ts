@@ -52,6 +52,7 @@ export const dayOf = (ms: number): string => new Date(ms).toISOString().slice(0,
 export async function createCluster(words: readonly string[], folder: string, now: number): Promise<string> {
   const machines = words.map((word) => ({ ...parseMachine(word), isReplacement: false }));
   checkMachines(machines);
+  if (folder === '') throw new CommandError(Exit.usage, '--out is empty, but must name a folder');
   const id = randomBytes(4).toString('hex');
   const authorities = {
     server: await newAuthority(`Holdfast ${id}`, validFor(AUTHORITY_MS, now)),

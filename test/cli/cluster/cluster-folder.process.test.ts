@@ -100,6 +100,9 @@ it.each<readonly [string, RegExp]>([
   expect(statSync(out, { throwIfNoEntry: false })).toBeUndefined();
 });
 
+it('rejects an empty --out, as from an unset variable', () =>
+  expect(createCluster(THREE, '', Date.now())).rejects.toThrow('--out is empty'));
+
 it('uses an empty folder, but never overwrites', async () => {
   mkdirSync(join(folder, 'prod'));
   const run = () => holdfast(['cluster', 'create', ...THREE, '--out', 'prod'], folder);
