@@ -13,7 +13,7 @@ import type { Compared } from '../runner/interleave.ts';
 import { median } from '../../loadtest/results/statistics.ts';
 import { medians } from '../costs/scale/medians.ts';
 import type { Measured } from '../costs/scale/report.ts';
-import { coresOf } from '../../loadtest/slo/cores.ts';
+import { coresNeeded, coresOf } from '../../loadtest/slo/cores.ts';
 import type { Outcome } from '../../loadtest/slo/outcome.ts';
 import { isMeasured } from '../../loadtest/slo/records.ts';
 
@@ -97,7 +97,8 @@ function profiles(outcome: Outcome, members = 1) {
     const { profile: name, figures, ceiling, checks, died, unsafe, inconclusive } = verdict;
     if (unsafe > 0) throw new Error(`${name} was unsafe`);
     const { profile, runs } = outcome.profiles[i];
-    const used = runs.filter(isMeasured).map(coresOf);
+    const measured = runs.filter(isMeasured);
+    const used = measured.map(coresOf);
     const cores = median(used.map(({ main, worker, otherThreads }) => main + worker + otherThreads));
     return {
       name,
@@ -107,6 +108,7 @@ function profiles(outcome: Outcome, members = 1) {
       figures,
       ceiling,
       cores,
+      coresNeeded: coresNeeded(measured, profile.rate),
       checks,
       died: died.length,
       ...(inconclusive && { inconclusive }),

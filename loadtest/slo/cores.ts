@@ -12,7 +12,7 @@ export interface Saturation {
   readonly available: number;
   /** The cores that the servers and the load used together. */
   readonly used: number;
-  /** An estimate: the cores for the whole rate at the same cost per op, without saturation. */
+  /** `coresNeeded`, rounded up. */
   readonly needed: number;
 }
 
@@ -25,23 +25,32 @@ export function coresOf({ cpu, result }: Measurement | CeilingMeasurement) {
   };
 }
 
+/** The cores that the servers and the load used together. */
+function usedBy(run: Measurement): number {
+  return sum(Object.values(coresOf(run))) + (run.cpu['kafka']?.total ?? 0);
+}
+
 /**
- * Returns undefined if the CPUs were not saturated.
+ * An estimate of the cores that the servers and the load need together: those for the whole rate at the measured
+ * cost per op, without saturation.
  *
  * @param rate the profile's rate, in ops/s
  */
+export function coresNeeded(runs: readonly Measurement[], rate: number): number {
+  const atFullRate = runs.map((run) => {
+    const share = achievedShareOf([tallyOf(run.result, rate * run.result.seconds)]);
+    return usedBy(run) / Math.min(1, share || 1 / rate);
+  });
+  return median(atFullRate) / SATURATED;
+}
+
+/** Returns undefined if the CPUs were not saturated. */
 export function saturationOf(
   runs: readonly Measurement[],
   rate: number,
   available: number,
 ): Saturation | undefined {
-  const usedBy = (run: Measurement): number =>
-    sum(Object.values(coresOf(run))) + (run.cpu['kafka']?.total ?? 0);
   const used = median(runs.map(usedBy));
   if (!(used > SATURATED * available)) return undefined;
-  const atFullRate = runs.map((run) => {
-    const share = achievedShareOf([tallyOf(run.result, rate * run.result.seconds)]);
-    return usedBy(run) / Math.min(1, share || 1 / rate);
-  });
-  return { available, used, needed: Math.ceil(median(atFullRate) / SATURATED) };
+  return { available, used, needed: Math.ceil(coresNeeded(runs, rate)) };
 }
