@@ -19,6 +19,7 @@ import { Holders } from './holders.ts';
 const SEEDS = Array.from({ length: Number(env.HOLDFAST_SIM_SEEDS ?? 3) }, (_, i) => TEST_SEED + i);
 const SLOTS = 512;
 const STEPS = 6;
+const BUSY_MS = 100;
 const PLAIN_LOCKS = 40;
 const SESSION_LOCKS = [3, 3 * LIMITS.narrowSessionSlotsMax];
 
@@ -38,13 +39,27 @@ class Rollout {
       requestTimeoutMs: 4_000,
       storeFaults: { ...CALM, delayMs: random.between(5, 15) },
       clientNetwork: CALM_CLIENTS,
-      peerFaults: { ...CALM_PEERS, delayMs: random.pick([0.3, 20, 40]) },
+      peerFaults: CALM_PEERS,
       slowHop: 0,
       honestClocks: true,
       places: undefined,
     });
+    this.delayPeersWhileSlotsMove(random.pick([0.3, 20, 40]));
     this.running = Array.from({ length: owners }, (_, machine) => machine);
     this.started = owners;
+  }
+
+  /** Handovers keep the owners busy. At other times, such delays would rightly be taken for a failing link. */
+  private delayPeersWhileSlotsMove(delayMs: number): void {
+    const { network, scheduler, stores } = this.cluster;
+    const since = scheduler.now - BUSY_MS;
+    const areMoving = stores.some(({ log }) =>
+      log
+        .slice(log.findLastIndex(({ at }) => at < since) + 1)
+        .some(({ changes }) => changes.some(({ key }) => key.startsWith(SLOT_PREFIX))),
+    );
+    network.faults = areMoving ? { ...CALM_PEERS, delayMs } : CALM_PEERS;
+    scheduler.after(BUSY_MS, 'the delay of peers changes', () => this.delayPeersWhileSlotsMove(delayMs));
   }
 
   get pending() {
