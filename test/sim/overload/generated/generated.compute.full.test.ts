@@ -82,6 +82,25 @@ test.each<[string, Scenario]>([
     },
   ],
   [
+    'a bulk job and a flood begin at the start, and an owner stops',
+    {
+      ...{ seed: 100625555, owners: 3, hasGateways: true, access: 'open', opsPerMs: 30, othersSpeedup: 1 },
+      ...{ floodAtMs: 0, event: 'stop', eventAtMs: 1_200 },
+      applications: [
+        { transport: 'binary', holds: 'locks', locks: 20_000, ttlMs: 10_000, waiters: 3, jobRate: 0 },
+        { transport: 'binary', holds: 'permits', locks: 42, ttlMs: 10_000, waiters: 0, jobRate: 10 },
+      ],
+      flood: {
+        transport: 'binary',
+        op: 'new sessions of 4 locks',
+        connections: 16,
+        frameOps: 106,
+        isOpenLoop: true,
+        backsOff: false,
+      },
+    },
+  ],
+  [
     'a slow shard takes over 2 s for the acquires after a leak',
     {
       ...{ seed: 315963440, owners: 2, hasGateways: false, access: 'keys', opsPerMs: 30, othersSpeedup: 1 },

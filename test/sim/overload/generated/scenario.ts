@@ -43,6 +43,8 @@ const FLOOD_MS = 14_000;
 const PROBE_MS = 2_000;
 export const STEP_MS = 10;
 const PAUSE_MS = 2_500;
+/** Admission is `recovering` for at least this long after a start. */
+const START_MS = 4_000;
 const SLOW_SHARD = { ...CALM, delayMs: 100 };
 const RATE = { perSecond: 1.2 * WORK_RATE_MAX, burst: 1.2 * WORK_RATE_MAX };
 
@@ -133,10 +135,18 @@ function isPromised(
   // The stragglers of a batch (docs/reference/api.md).
   if (outcome === 'outcome_unknown' && kind.transport === 'http' && isUpkeep && to - from >= kind.ttlMs / 10)
     return true;
-  if (outcome === 'outcome_unknown' || outcome === 'shard_unavailable')
-    return event === 'pause' && to >= eventAtMs && from <= eventAtMs + PAUSE_MS;
-  if (outcome !== 'overloaded' || isUpkeep || to < floodAtMs) return false;
   const isLight = kind.locks + kind.jobRate <= LIMITS.lightCallerRate;
+  if (outcome === 'outcome_unknown' || outcome === 'shard_unavailable') {
+    // Just after a start, a heavy caller's request may be admitted with a second of its timeout left.
+    const wasAdmittedLate =
+      floodAtMs === 0 &&
+      from < START_MS &&
+      !isUpkeep &&
+      !isLight &&
+      to - from >= LIMITS.requestTimeoutMsDefault;
+    return wasAdmittedLate || (event === 'pause' && to >= eventAtMs && from <= eventAtMs + PAUSE_MS);
+  }
+  if (outcome !== 'overloaded' || isUpkeep || to < floodAtMs) return false;
   // Without keys, a connection that is as new as the flood's can only be told from them by its rate.
   const isLikeFlood = access === 'open' && (floodAtMs === 0 || event === 'stop') && flood.connections > 100;
   return !isLight || isLikeFlood;
