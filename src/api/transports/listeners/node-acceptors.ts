@@ -12,6 +12,8 @@ import { LIMITS } from '../../../platform/limits.ts';
 
 /** In the example above, each has about three of the new connections. */
 const SOCKETS = 64;
+/** Bun's HTTP server doesn't share its port with other sockets. */
+const CAN_SHARE = process.platform === 'linux' && process.versions['bun'] === undefined;
 
 export class Acceptors {
   private readonly server: Server;
@@ -24,7 +26,7 @@ export class Acceptors {
 
   /** Resolves with the port. */
   async listen(host: string, port: number): Promise<number> {
-    if (process.platform !== 'linux') return (await listen(this.server, { host, port })).port;
+    if (!CAN_SHARE) return (await listen(this.server, { host, port })).port;
     // Shared sockets would also share the port with another Holdfast. An exclusive one proves that it is free.
     const probe = createServer((socket) => socket.destroy());
     const free = await listen(probe, { host, port });
