@@ -125,7 +125,7 @@ describe.skipIf(etcdMissing)('three processes on etcd', () => {
     await killed;
     await page.getByText('Possible deadlock').waitFor();
     await page.getByText('is incomplete').waitFor({ state: 'detached' });
-    await page.getByLabel('Show the standbys').check();
+    await page.getByLabel('Show the standby waiters').check();
     await page.getByRole('table', { name: 'Longest waits' }).getByText('follower').waitFor();
 
     for (const name of [first, second])
