@@ -42,7 +42,7 @@ export function headline(): string[] {
   const failover = readResult('failover');
   const items = [
     rates(),
-    misses('[service levels]', 'service-levels', readLevels()),
+    `${misses('[service levels]', 'service-levels', readLevels())} ${cores(readLevels())}`,
     misses('[further goals]', 'further-goals', readGoals()),
     `When one of three processes crashes, its locks [pause](${PERFORMANCE}#failover) for ${crash}; when it freezes, for ${frozen} (version ${failover.version}).`,
     regionLoss(),
@@ -65,6 +65,12 @@ function misses(link: string, anchor: string, parts: ReturnType<typeof readLevel
   const missed = rows.filter((row) => !isMet(row)).map((row) => `${labelOf(row)} (${missedTargets(row)})`);
   const met = `Version ${versionsOf(...parts)} meets ${rows.length - missed.length} of ${rows.length} ${link}(${PERFORMANCE}#${anchor})`;
   return missed.length === 0 ? `${met}.` : `${met}, and misses ${missed.join(' and ')}.`;
+}
+
+function cores(parts: ReturnType<typeof readLevels>): string {
+  const rows = parts.flatMap((part) => part.rows).toSorted((a, b) => a.coresNeeded - b.coresNeeded);
+  const needs = rows.map(({ name, coresNeeded }) => `\`${name}\` ${coresNeeded.toFixed(1)}`);
+  return `With etcd and the load, they need this many of that machine's cores: ${needs.join(', ')}.`;
 }
 
 /** The worse of the two faults, for each figure. */

@@ -54,7 +54,8 @@ export function labelOf({ name, members, workers = 1 }: Row): string {
 export function profiles(parts: readonly Part[]): string[] {
   const rows = parts.flatMap((part) => part.rows);
   // The CPU time of the processes that restart isn't measured.
-  const cores = (row: Row): string => (row.name === 'rollout' ? '' : digits(row.cores));
+  const cores = (row: Row): string =>
+    row.name === 'rollout' ? '' : `${digits(row.cores)} / ${row.coresNeeded.toFixed(1)}`;
   const cells = (row: Row, of = row.figures): string[] => [
     labelOf(row),
     `${whole(row.rate)} / ${of ? count(of.achieved) : '–'}`,
@@ -66,7 +67,7 @@ export function profiles(parts: readonly Part[]): string[] {
   );
   return [
     table(
-      'profile | ops/s sent / completed | P50 / P95 / P99 ms of all ops | cores | target: measured | verdict',
+      'profile | ops/s sent / completed | P50 / P95 / P99 ms of all ops | cores used / needed | target: measured | verdict',
       rows.map((row) => cells(row)),
     ),
     `${method(...parts)} Ceiling, P50 / P95 of one run: ${ceilings.join(', ')}.`,
