@@ -5,11 +5,13 @@
  * restored. Needs root and Linux; see network.ts.
  */
 import { machine, processors } from '../../../loadtest/report/machine.ts';
+import { provideProgram } from '../../../src/cli/dev/programs/table.ts';
 import { Exit } from '../../../src/cli/exit.ts';
 import type { Cluster } from '../../../harness/servers/cluster.ts';
 import { pause } from '../../../harness/servers/holdfast.ts';
 import { FAULTS } from './faults.ts';
-import { missing, REGIONS } from './network.ts';
+import { isolateProcess } from './namespace.ts';
+import { missing, provideVde, REGIONS } from './network.ts';
 import { type Report, sectionsOf } from './report.ts';
 import { PAUSES } from './pauses.ts';
 import { QUIET } from './quiet.ts';
@@ -146,6 +148,9 @@ if (lacks !== undefined) {
   process.stderr.write(`cannot create network namespaces on this machine; missing: ${lacks}\n`);
   process.exit(Exit.unavailable);
 }
+await provideVde();
+await provideProgram('etcd');
+isolateProcess();
 await runScenario(command, async (cluster) => {
   const report = await measure(cluster);
   const sections = sectionsOf(report);

@@ -10,12 +10,27 @@ import { execFileSync } from 'node:child_process';
 /** The range reserved for network benchmarks (RFC 2544). Each namespace of a process gets a /30. */
 const NETWORK = '198.18';
 
+/** Set in the environment of a process that has left the machine's network. */
+const ISOLATED = 'HOLDFAST_BENCH_ISOLATED';
+
 const made = new Set<Namespace>();
 let count = 0;
 
 process.on('exit', () => {
   for (const namespace of made) namespace.remove();
 });
+
+/**
+ * Restarts this program in a network without a default route, and returns only there. In the machine's own, a late
+ * packet for a namespace that has been removed would be sent to the router. Download everything first.
+ */
+export function isolateProcess(): void {
+  if (process.env[ISOLATED] === undefined) {
+    const command = ['env', 'unshare', '--net', process.execPath, ...process.argv.slice(1)];
+    process.execve!('/usr/bin/env', command, { ...process.env, [ISOLATED]: '1' });
+  }
+  run('ip link set lo up');
+}
 
 export class Namespace {
   readonly name: string;

@@ -196,7 +196,7 @@ export class Network {
 }
 
 /** Returns the folder that the packages were unpacked into. */
-async function provideVde(): Promise<string> {
+export async function provideVde(): Promise<string> {
   const target = join(cacheFolder('vde2'), 'vde_switch');
   if (!existsSync(target)) {
     await unpackPackage({ name: 'vde2', program: 'usr/bin/vde_switch', target }, printToStderr);
