@@ -51,7 +51,7 @@ export const PARTS = {
   patterns: { args: 'patterns', keep: contended },
   'default-server': { args: 'patterns --only default-1,default-16,default-500 --runs 3', keep: paired },
   curve: { args: 'overload owners --factors 0.25,0.5,1,2,3 --seconds 5 --warmup 6 --runs 3', keep: floods },
-  'region-loss': { args: 'regions --only home-lost,home-isolated --runs 10 --at-once 3', keep: distances },
+  'region-loss': { args: 'regions --only home-lost,home-isolated --runs 10 --at-once 1', keep: distances },
   'other-region-loss': { args: 'regions --only other-lost', keep: distances },
 };
 
