@@ -34,7 +34,7 @@ interface TestReport {
 /** Ends a seed that a mutation has made endless. A slow and busy machine must not reach it. */
 export const SEED_MS = 30_000;
 
-const PARTS = ['src', 'test', 'harness', 'loadtest', 'package.json', 'vitest.config.ts'];
+const PARTS = ['src', 'test', 'harness', 'loadtest', 'tools', 'package.json', 'vitest.config.ts'];
 
 export class Workshop {
   private readonly folder: string;
