@@ -1,17 +1,10 @@
 /**
- * Runs seeds without a test runner. Prints one line of JSON for each seed that
- * fails, and one at the end. The test of the mutations starts this command. You can
- * also use it to run many thousand seeds by hand:
+ * Runs seeds without a test runner, and exits with 1 if one fails. Prints one line of JSON for each seed that fails,
+ * and one at the end. The mutations and `npm run search` start this command.
  *
- *   node command.js FROM COUNT [PROFILE|all] [FAILURES_MAX] [FEATURES|none]
+ *   node --single-threaded test/sim/command.ts FROM COUNT [PROFILE|all] [FAILURES_MAX] [FEATURES|none]
  *
- * From the root of the project, once per core with different seeds:
- *
- *   npx tsc -p tsconfig.json --noEmit false --outDir build/sim
- *   node --single-threaded --max-semi-space-size=64 build/sim/test/sim/command.js 0 10000 all 3
- *
- * Use a single thread: when every core runs seeds, Node's extra threads for garbage
- * collection and compiling cost more than they save.
+ * When every core runs seeds, Node's extra threads for garbage collection and compiling cost more than they save.
  */
 import process, { argv, stdout } from 'node:process';
 import { parseFeatures } from './features/features.ts';
@@ -34,6 +27,7 @@ for (let seed = Number(from); seed < Number(from) + Number(count) && failures < 
   stdout.write(`${JSON.stringify({ seed, ...failure })}\n`);
 }
 stdout.write(`${JSON.stringify({ seeds, failures })}\n`);
+process.exitCode = failures > 0 ? 1 : 0;
 
 async function failureOf(
   seed: number,

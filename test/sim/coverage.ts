@@ -1,8 +1,8 @@
 /**
- * Runs seeds like command.ts, with the same build and arguments. Then it prints the blocks of the compiled
- * worker/, cluster/ and lock/ that no seed has reached.
+ * Runs seeds like command.ts, with the same arguments. Then it prints the blocks of worker/, cluster/ and lock/
+ * that no seed has reached.
  *
- *   node build/sim/test/sim/coverage.js 0 200
+ *   node test/sim/coverage.ts 0 200
  */
 import { readFileSync } from 'node:fs';
 import { Session } from 'node:inspector/promises';

@@ -1,26 +1,37 @@
 /**
- * Runs whole clusters with faults from a seed. By default it runs a few seeds;
- * sim.compute.full.test.ts continues until each profile has had three.
+ * Runs whole clusters with faults from a seed. profiles.compute.full.test.ts has a seed of every profile, and
+ * `npm run search` tries new ones. These variables replay one run instead, with the whole tail of its trace:
  *
- *   HOLDFAST_SIM_SEEDS=5000   how many seeds
- *   HOLDFAST_SIM_FROM=1000    the first of them
- *   HOLDFAST_SIM_SEED=42      this one only, with the whole tail of its trace
- *   HOLDFAST_SIM_PROFILE=kills
- *   HOLDFAST_SIM_FEATURES=keys,places   instead of those that each seed draws (features/); or none
+ *   HOLDFAST_SIM_SEED=42
+ *   HOLDFAST_SIM_PROFILE=kills          instead of the one that the seed selects
+ *   HOLDFAST_SIM_FEATURES=keys,places   instead of those that the seed draws (features/); or none
  */
 import { env } from 'node:process';
-import { describe, it } from 'vitest';
-import { parseFeatures } from './features/features.ts';
+import { it } from 'vitest';
+import { bundledRun } from './bundled.ts';
+import { restoreLimits } from './drawn-limits.ts';
+import { type Features, parseFeatures } from './features/features.ts';
 import type { ProfileName } from './profiles.ts';
-import { expectSeedsPass, QUICK_SEEDS, timeLimitMs } from './seeds.ts';
+import { run } from './run.ts';
+import { expectPassed } from './seeds.ts';
 
-const one = env.HOLDFAST_SIM_SEED === undefined ? undefined : Number(env.HOLDFAST_SIM_SEED);
-const profile = env.HOLDFAST_SIM_PROFILE as ProfileName | undefined;
-const features = parseFeatures(env.HOLDFAST_SIM_FEATURES);
-const from = one ?? Number(env.HOLDFAST_SIM_FROM ?? QUICK_SEEDS.from);
-const count = one === undefined ? Number(env.HOLDFAST_SIM_SEEDS ?? QUICK_SEEDS.count) : 1;
-const ALL_MS = timeLimitMs(count);
+/** docs/reference/guarantees.md cites this file for sessions, jobs and aborts, so the features are not drawn. */
+const QUICK_RUNS: readonly [ProfileName, Features][] = [
+  ['everything', ['codecs', 'keys', 'wideSessions', 'standby', 'aborts', 'jobs']],
+  ['waits', ['codecs', 'namespaces', 'quotas', 'standby', 'gateways', 'aborts', 'jobs']],
+  ['homes', ['codecs', 'audit', 'shardOrder', 'wideSessions']],
+];
 
-describe('simulation', () => {
-  it('keeps the contract whatever fails', () => expectSeedsPass(from, count, profile, features), ALL_MS);
-});
+if (env.HOLDFAST_SIM_SEED === undefined) {
+  const runSeed = bundledRun();
+  it.each(QUICK_RUNS)('the simulation keeps the contract in the profile %s', async (profile, features) => {
+    expectPassed(await runSeed(1, profile, features));
+  });
+} else {
+  it(`seed ${env.HOLDFAST_SIM_SEED} keeps the contract`, async () => {
+    const profile = env.HOLDFAST_SIM_PROFILE as ProfileName | undefined;
+    // Without the bundle, stack traces name the sources.
+    const running = run(Number(env.HOLDFAST_SIM_SEED), profile, parseFeatures(env.HOLDFAST_SIM_FEATURES));
+    expectPassed(await running.finally(restoreLimits), Infinity);
+  });
+}
