@@ -1,19 +1,29 @@
-/** The text that each mutation replaces is still in the source, exactly once. */
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+/** The text that each mutation replaces is still in the source, exactly once, and `npm run ci:full` runs its test. */
+import { globSync, readFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { expect, test } from 'vitest';
+import { ROOT } from '../../harness/servers/holdfast.ts';
+import { mutated } from '../sim/mutations/mutation.ts';
 import { MUTATIONS } from '../sim/mutations/mutations.ts';
+import { filesOf } from '../sim/mutations/named-tests.ts';
 import { storyMutations } from '../sim/mutations/stories.ts';
 
-const ROOT = fileURLToPath(new URL('../..', import.meta.url));
+const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8');
 
-test.each(MUTATIONS)('the mutation "$name" still fits the code', ({ file, find, replace, also }) => {
-  const text = readFileSync(join(ROOT, file), 'utf8');
-  for (const edit of [{ find, replace }, ...(also === undefined ? [] : [also])]) {
-    expect(text.split(edit.find).length - 1).toBe(1);
-    expect(edit.replace).not.toBe(edit.find);
-  }
+/** A test file may import its tests from files in its folder. */
+const suitesBeside = (path: string): string[] =>
+  globSync(`${dirname(path)}/**/*.ts`, { cwd: ROOT }).filter((one) => !one.endsWith('.test.ts'));
+
+test.each(MUTATIONS)('the mutation "$name" still fits the code and the tests', (mutation) => {
+  const original = read(mutation.file);
+  expect(mutated(original, mutation)).not.toBe(original);
+  if (!('tests' in mutation)) return;
+  const { tests, title } = mutation;
+  const files = filesOf(mutation);
+  expect(files, `ci:full runs no test file named ${tests}`).not.toEqual([]);
+  if (title === undefined) return;
+  const hasTitle = [...files, ...suitesBeside(files[0])].some((path) => read(path).includes(title));
+  expect(hasTitle, `${tests} has no test "${title}"`).toBe(true);
 });
 
 test('every story names a mutation that exists', () => {

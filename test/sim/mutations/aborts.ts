@@ -28,13 +28,13 @@ export const ABORT_MUTATIONS: readonly Mutation[] = [
     file,
     find: 'effects.withdrawn(slot, row, WithdrawReason.released, false);',
     replace: 'effects.withdrawn(slot, row, WithdrawReason.cancelled, false);',
-    tests: 'test/lock/unknown-release.test.ts',
+    tests: 'test/lock/unknown-release',
   },
   {
     name: 'a wait in a session is resent after its release has been forgotten',
     file: 'src/api/multi-step/wait-or-watch.ts',
     find: 'now - this.wantedAt > requestTimeoutMs / 2',
     replace: 'false',
-    tests: 'test/api/waits/released-waits.test.ts',
+    tests: 'test/api/waits/released-waits',
   },
 ];

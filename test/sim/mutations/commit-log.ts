@@ -3,9 +3,9 @@ import type { Mutation } from './mutation.ts';
 
 const LOG = 'src/storage/embedded/log/commit-log.ts';
 const FORMAT = 'src/storage/embedded/log/format.ts';
-const POWER_CUTS = 'test/storage/embedded/log/power-cuts.test.ts';
-const FORMAT_TESTS = 'test/storage/embedded/log/format.test.ts';
-const STORE_TESTS = 'test/storage/embedded/log/store.test.ts';
+const POWER_CUTS = 'test/storage/embedded/log/power-cuts';
+const FORMAT_TESTS = 'test/storage/embedded/log/format';
+const STORE_TESTS = 'test/storage/embedded/log/store';
 
 export const COMMIT_LOG_MUTATIONS: readonly Mutation[] = [
   {

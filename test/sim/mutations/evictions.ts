@@ -4,12 +4,12 @@ import type { Mutation } from './mutation.ts';
 const EVICTION = 'src/worker/term/eviction/eviction.ts';
 const DEFENCE = 'src/worker/term/eviction/eviction-defence.ts';
 const SUSPECTS = 'src/cluster/membership/peer.ts';
-const PARTIAL_TESTS = 'test/sim/partial-faults.compute.test.ts';
-const MEMBERSHIP_TESTS = 'test/cluster/membership/membership.compute.test.ts';
-const EVICTION_TESTS = 'test/worker/term/eviction/eviction.test.ts';
-const REGIONS_TESTS = 'test/worker/term/eviction/regions.test.ts';
-const REGION_FAULTS_TESTS = 'test/sim/region-faults.compute.test.ts';
-const SUSPECTS_TESTS = 'test/cluster/membership/suspects.test.ts';
+const PARTIAL_TESTS = 'test/sim/partial-faults';
+const MEMBERSHIP_TESTS = 'test/cluster/membership/membership';
+const EVICTION_TESTS = 'test/worker/term/eviction/eviction';
+const REGIONS_TESTS = 'test/worker/term/eviction/regions';
+const REGION_FAULTS_TESTS = 'test/sim/region-faults';
+const SUSPECTS_TESTS = 'test/cluster/membership/suspects';
 
 export const EVICTION_MUTATIONS: readonly Mutation[] = [
   {
@@ -97,7 +97,7 @@ export const EVICTION_MUTATIONS: readonly Mutation[] = [
     file: 'src/worker/term/term.ts',
     find: '[key, begunKey(id), HALTED_KEY]',
     replace: '[key, HALTED_KEY]',
-    tests: 'test/worker/term/term.test.ts',
+    tests: 'test/worker/term/term',
   },
   {
     name: 'a refused connection counts although the process has a link here',

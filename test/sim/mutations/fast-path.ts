@@ -2,7 +2,7 @@
 import type { Mutation } from './mutation.ts';
 
 const file = 'src/worker/ops/fast-path/fast-path.ts';
-const tests = 'test/worker/ops/fast-path.compute.test.ts';
+const tests = 'test/worker/ops/fast-path';
 
 export const FAST_PATH_MUTATIONS: readonly Mutation[] = [
   {
@@ -80,6 +80,6 @@ export const FAST_PATH_MUTATIONS: readonly Mutation[] = [
     file: 'src/lock/transitions.ts',
     find: 'if (!isPending && mustRemember) slot.rememberToken(row, now);',
     replace: '',
-    tests: 'test/lock/machine.test.ts',
+    tests: 'test/lock/machine',
   },
 ];

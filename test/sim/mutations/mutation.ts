@@ -21,9 +21,26 @@ interface BySeeds {
   readonly violates?: string;
 }
 
-/** Detected by the tests in this file. */
-interface ByTests {
+export interface ByTests {
+  /**
+   * The test file, without the words of its kind and level and without `.test.ts`, such as `test/lock/waits`. For
+   * Python, Go and Java, the whole path.
+   */
   readonly tests: string;
+  /** A part of the test's title, or the name of its function. Only this test runs, and first without the mutation. */
+  readonly title?: string;
 }
 
 export type Mutation = Edit & (BySeeds | ByTests);
+
+/** @throws Error unless each text to replace exists exactly once */
+export function mutated(original: string, { name, file, also, ...first }: Edit): string {
+  let text = original;
+  for (const { find, replace } of [first, ...(also === undefined ? [] : [also])]) {
+    const count = text.split(find).length - 1;
+    if (count !== 1) throw new Error(`"${name}": its text occurs ${count} times in ${file}`);
+    // Use a function, because `$&` and similar patterns have a meaning in a replacement text.
+    text = text.replace(find, () => replace);
+  }
+  return text;
+}

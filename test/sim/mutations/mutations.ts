@@ -91,7 +91,7 @@ export const MUTATIONS: readonly Mutation[] = [
     file: 'src/worker/term/term.ts',
     find: "this.resolveOutcome(open === 'none' ? sentAt : firstSentAt)",
     replace: 'this.resolveOutcome(sentAt)',
-    tests: 'test/worker/term/term.test.ts',
+    tests: 'test/worker/term/term',
   },
   {
     name: 'a commit of an ended term is assumed to have succeeded',
@@ -142,7 +142,7 @@ export const MUTATIONS: readonly Mutation[] = [
     file: 'src/worker/ownership/takeover/takeover.ts',
     find: 'if (me.isServing(slot)) continue;',
     replace: 'if (me.isServing(slot) && record.owner === me.term) continue;',
-    tests: 'test/worker/ownership/takeover/takeover.test.ts',
+    tests: 'test/worker/ownership/takeover/takeover',
   },
   {
     name: 'the journal is not replayed',
@@ -157,7 +157,7 @@ export const MUTATIONS: readonly Mutation[] = [
     file: 'src/worker/ownership/takeover/journal-reads.ts',
     find: 'seq >= from[effect.slot]',
     replace: 'seq > from[effect.slot]',
-    tests: 'test/worker/ownership/takeover/recovery.test.ts',
+    tests: 'test/worker/ownership/takeover/recovery',
   },
   {
     name: 'checkpoints cut the journal one entry too far',
@@ -269,7 +269,7 @@ export const MUTATIONS: readonly Mutation[] = [
     file: 'src/worker/ownership/takeover/recovery.ts',
     find: 'const timed = direct && record.segments.every((segment) => segment.term === me.term);',
     replace: 'const timed = direct || record.segments.length > 0;',
-    tests: 'test/worker/ownership/handover/handover-faults.test.ts',
+    tests: 'test/worker/ownership/handover/handover-faults',
   },
   {
     name: 'a slot is still served after it was frozen',
@@ -324,7 +324,7 @@ export const MUTATIONS: readonly Mutation[] = [
     file: 'src/worker/ops/slots/served-slots.ts',
     find: '> seen ? NOT_SERVED',
     replace: '< 0 ? NOT_SERVED',
-    tests: 'test/worker/ops/slots/announcements.test.ts',
+    tests: 'test/worker/ops/slots/announcements',
   },
   {
     name: 'slots do not move to their planned owners',
@@ -355,7 +355,7 @@ export const MUTATIONS: readonly Mutation[] = [
     file: 'src/cluster/routing/client-router.ts',
     find: 'if (isLast) this.returnOrder.restore(slot, this.waiting);',
     replace: '',
-    tests: 'test/cluster/routing/forwarding.test.ts',
+    tests: 'test/cluster/routing/forwarding',
   },
   {
     name: 'ops of a slot go to its new owner while forwards to the old one are in flight',
@@ -370,7 +370,7 @@ export const MUTATIONS: readonly Mutation[] = [
     file: 'src/cluster/routing/forwarding/forward-admission.ts',
     find: 'if (serving !== undefined) return serving === term;',
     replace: 'if (serving !== undefined) return true;',
-    tests: 'test/cluster/routing/forwarding.test.ts',
+    tests: 'test/cluster/routing/forwarding',
   },
   {
     name: 'a forward is forwarded again',
@@ -386,7 +386,7 @@ export const MUTATIONS: readonly Mutation[] = [
     file: 'src/api/transports/sockets/peer-socket.ts',
     find: 'return last !== undefined && ((last - seen) | 0) > 0;',
     replace: 'return last === undefined && seen < 0;',
-    tests: 'test/cluster/peers/peer-socket.test.ts',
+    tests: 'test/cluster/peers/peer-socket',
   },
   {
     name: 'a forward is accepted however old it is',
@@ -423,21 +423,21 @@ export const MUTATIONS: readonly Mutation[] = [
     file: 'src/cluster/peers/link.ts',
     find: '    for (const i of indexes) this.finish(i);\n',
     replace: '',
-    tests: 'test/cluster/peers/link.test.ts',
+    tests: 'test/cluster/peers/link',
   },
   {
     name: 'a response promises a full TTL for a claim that ended while the response was in flight',
     file: 'src/worker/ops/delivery.ts',
     find: 'before === 0 ? doubles[i * TICKET_DOUBLES + RECEIVED_AT] + ttlMs',
     replace: 'before === 0 ? times.sentAt + ttlMs',
-    tests: 'test/worker/ops/slots/expiry.test.ts',
+    tests: 'test/worker/ops/slots/expiry',
   },
   {
     name: 'a row is found by an id from before its block changed tables',
     file: 'src/lock/table/rows.ts',
     find: ' && arena.tableOf(row) === table;',
     replace: ';',
-    tests: 'test/lock/table/arena.compute.test.ts',
+    tests: 'test/lock/table/arena',
   },
   {
     name: 'a timer checks the slot that set it instead of the one that now owns the block',
@@ -452,7 +452,7 @@ export const MUTATIONS: readonly Mutation[] = [
     file: 'src/cluster/peers/in-flight.ts',
     find: 'i < this.untouched && this.generation[i] === id >>> INDEX_BITS && ',
     replace: 'i < this.untouched && ',
-    tests: 'test/cluster/peers/in-flight.test.ts',
+    tests: 'test/cluster/peers/in-flight',
   },
   {
     name: 'an unreachable process keeps its slots',

@@ -2,9 +2,9 @@
 import type { Mutation } from './mutation.ts';
 
 const BY_SEEDS = { profile: 'outages', seeds: 20, features: ['codecs', 'standby'] } as const;
-const BY_KEPT = { tests: 'test/worker/ownership/standby/kept-slots.test.ts' };
-const BY_UNDO = { tests: 'test/lock/journal/undo.compute.test.ts' };
-const BY_ARRIVAL = { tests: 'test/worker/ownership/takeover/arrival.test.ts' };
+const BY_KEPT = { tests: 'test/worker/ownership/standby/kept-slots' };
+const BY_UNDO = { tests: 'test/lock/journal/undo' };
+const BY_ARRIVAL = { tests: 'test/worker/ownership/takeover/arrival' };
 
 export const OUTAGE_MUTATIONS: readonly Mutation[] = [
   {

@@ -3,7 +3,7 @@ import type { Mutation } from './mutation.ts';
 
 const TERM = 'src/worker/term/term.ts';
 const ROUND_TRIPS = 'src/worker/ops/round-trips.ts';
-const TESTS = 'test/worker/term/pipeline.test.ts';
+const TESTS = 'test/worker/term/pipeline';
 
 export const PIPELINE_MUTATIONS: readonly Mutation[] = [
   {

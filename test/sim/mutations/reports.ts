@@ -63,6 +63,6 @@ export const REPORT_MUTATIONS: readonly Mutation[] = [
     file: 'src/worker/ops/scans/scanner.ts',
     find: 'shard.currentTerm === term',
     replace: 'true',
-    tests: 'test/worker/ops/scans.test.ts',
+    tests: 'test/worker/ops/scans',
   },
 ];

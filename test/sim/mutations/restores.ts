@@ -40,7 +40,7 @@ export const RESTORE_MUTATIONS: readonly Mutation[] = [
     file: 'src/worker/shard/view/older-copy.ts',
     find: 'if (newer !== undefined)',
     replace: 'if (false)',
-    tests: 'test/worker/maintenance/remembered-shards.test.ts',
+    tests: 'test/worker/maintenance/remembered-shards',
   },
   {
     name: 'a restored store keeps the slots that have left it',

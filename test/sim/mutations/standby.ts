@@ -4,7 +4,7 @@ import type { Mutation } from './mutation.ts';
 const FOLLOWER = 'src/worker/ownership/standby/follower.ts';
 const TERM_COPY = 'src/worker/ownership/standby/term-copy.ts';
 const BY_SEEDS = { profile: 'successors', seeds: 30, features: ['codecs', 'standby'] } as const;
-const BY_TESTS = { tests: 'test/worker/ownership/standby/standby.test.ts' };
+const BY_TESTS = { tests: 'test/worker/ownership/standby/standby' };
 
 export const STANDBY_MUTATIONS: readonly Mutation[] = [
   {
@@ -59,6 +59,6 @@ export const STANDBY_MUTATIONS: readonly Mutation[] = [
     file: 'src/worker/ops/slots/ttl-restarts.ts',
     find: '!slot.awaitsCommit(row)',
     replace: 'true',
-    tests: 'test/worker/ops/slots/ttl-restarts.test.ts',
+    tests: 'test/worker/ops/slots/ttl-restarts',
   },
 ];

@@ -212,7 +212,7 @@ export const WAIT_MUTATIONS: readonly Mutation[] = [
     file: 'src/api/multi-step/waits-and-watches.ts',
     find: "    if (code === undefined || code === 'cancelled') {",
     replace: "    if (code === undefined || code === 'cancelled' || code === 'not_held') {",
-    tests: 'test/api/waits/waits-end.test.ts',
+    tests: 'test/api/waits/waits-end',
   },
   {
     name: 'the wait of a disconnected client continues',
@@ -236,7 +236,7 @@ export const WAIT_MUTATIONS: readonly Mutation[] = [
     file: 'src/cluster/routing/forwarding/forward-cleanup.ts',
     find: '    for (const [process, slots] of moved) this.forwarder().endWaitsAndWatches(process, slots);',
     replace: '    void moved;',
-    tests: 'test/cluster/routing/waits-and-watches.test.ts',
+    tests: 'test/cluster/routing/waits-and-watches',
   },
   {
     name: 'a keep-alive renews only the session itself',
@@ -251,21 +251,21 @@ export const WAIT_MUTATIONS: readonly Mutation[] = [
     file: 'src/api/multi-step/sessions/renewal.ts',
     find: 'if (response.code !== 0) return UNREACHABLE;',
     replace: 'if (response.code !== 0) return NO_STUBS;',
-    tests: 'test/api/multi-step/sessions.test.ts',
+    tests: 'test/api/multi-step/sessions',
   },
   {
     name: 'a session continues although some of its locks are gone',
     file: 'src/api/multi-step/sessions/stubs.ts',
     find: 'missing.push(slot);',
     replace: 'return;',
-    tests: 'test/api/multi-step/sessions.test.ts',
+    tests: 'test/api/multi-step/sessions',
   },
   {
     name: 'locks of a session outlive it',
     file: 'src/lock/transitions.ts',
     find: ' for (const row of boundRowsOf(slot, stub)) endRow(row);',
     replace: ' for (const row of boundRowsOf(slot, stub)) if (row < 0) endRow(row);',
-    tests: 'test/lock/sessions.test.ts',
+    tests: 'test/lock/sessions',
   },
   {
     name: 'waiters are not granted after a session ends',
@@ -296,7 +296,7 @@ export const WAIT_MUTATIONS: readonly Mutation[] = [
     file: 'src/lock/table/contended-lock.ts',
     find: 'this.byToken?.add(claims, row);',
     replace: '',
-    tests: 'test/lock/waits.test.ts',
+    tests: 'test/lock/waits',
   },
   {
     name: 'grants overflow their entry',

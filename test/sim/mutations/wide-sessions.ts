@@ -3,8 +3,8 @@ import type { Mutation } from './mutation.ts';
 
 const WORKER = 'src/worker/ops/slots/wide-sessions.ts';
 const COVER = 'src/api/multi-step/sessions/cover.ts';
-const UNIT_TESTS = 'test/api/multi-step/wide-sessions.test.ts';
-const WORKER_TESTS = 'test/worker/ops/wide-sessions.test.ts';
+const UNIT_TESTS = 'test/api/multi-step/wide-sessions';
+const WORKER_TESTS = 'test/worker/ops/wide-sessions';
 const WIDE = { features: ['codecs', 'wideSessions'] } as const;
 
 export const SESSION_MUTATIONS: readonly Mutation[] = [
