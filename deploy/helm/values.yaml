@@ -156,7 +156,8 @@ backup:
 restore:
   enabled: false
 
-# Used only without autoscaling.
+# Used only without autoscaling. Fewer owners than this, or than minReplicas, are reported as a problem. The pods
+# get that number at their start, so changing it replaces them one by one.
 replicas: 3
 autoscaling:
   enabled: true

@@ -54,6 +54,8 @@ spec:
             - { name: HOLDFAST_CLUSTER_KEY, value: /etc/holdfast/secrets/cluster-key }
             # A new pod can't tell new shards from an etcd that has lost its disk. `holdfast shards init` creates the cluster.
             - { name: HOLDFAST_JOIN_ONLY, value: 'on' }
+            # Fewer owners are reported as a problem. Change it with minReplicas in autoscaler.yaml.
+            - { name: HOLDFAST_EXPECT_OWNERS, value: '3' }
             # The autoscaler adds a process before one worker is fully loaded.
             - { name: HOLDFAST_WORKERS, value: '1' }
             # A stop takes this long only with many millions of locks. Change the grace period with it.

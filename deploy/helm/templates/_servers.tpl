@@ -28,6 +28,8 @@
   {{- end -}}
 {{- end -}}
 
+{{- $owners := ternary $values.autoscaling.minReplicas $values.replicas $values.autoscaling.enabled -}}
+{{- include "holdfast.env" (list $container "HOLDFAST_EXPECT_OWNERS" (int $owners)) -}}
 {{- with $values.clusterId }}{{ include "holdfast.env" (list $container "HOLDFAST_CLUSTER_ID" .) }}{{ end -}}
 {{- if eq (include "holdfast.anyAddress" $root) "[::]" }}{{ include "holdfast.env" (list $container "HOLDFAST_HOST" "::") }}{{ end -}}
 {{- if eq (include "holdfast.ipFamily" $root) "IPv6" }}{{ include "holdfast.env" (list $container "HOLDFAST_ADVERTISE" "[$(POD_IP)]:7420") }}{{ end -}}

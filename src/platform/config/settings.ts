@@ -51,6 +51,8 @@ export interface Settings extends FoundTraces {
   readonly shards: string | undefined;
   /** A gateway owns no slots, and forwards every op to an owner. */
   readonly role: 'owner' | 'gateway';
+  /** Fewer running owners in the whole cluster are a problem. */
+  readonly expectOwners: number;
   /** Whether the process keeps copies of the slots that it would take over from another process. */
   readonly standby: 'on' | 'off';
   /** Replaces the container's or the machine's limit. */
@@ -277,6 +279,13 @@ const TABLE: readonly Setting[] = [
     oneOf(['owner', 'gateway'], 'owner or gateway'),
     'owner (serves clients and holds locks) or gateway (serves clients and forwards to owners; needs etcd shards)',
     'owner',
+  ),
+  setting(
+    'expect-owners',
+    '<count>',
+    integer(0, LIMITS.ownersMax),
+    'least number of owners that the cluster should have; holdfast status reports fewer',
+    '0',
   ),
   setting(
     'standby',
@@ -602,6 +611,7 @@ export function readSettings(
     front: value<Settings['front']>('front', 'auto'),
     shards: value<string | undefined>('shards', undefined),
     role: value<Settings['role']>('role', 'owner'),
+    expectOwners: value('expect-owners', 0),
     standby: value<Settings['standby']>('standby', 'on'),
     memoryLimitBytes: value<number | undefined>('memory-limit', undefined),
     balanceConnections: value<Settings['balanceConnections']>('balance-connections', 'on'),
