@@ -1,17 +1,17 @@
 /** The projects follow the kinds of test files. A file's name gives its kind: see tools/ci/file-name.ts. */
+import { relative } from 'node:path';
 import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
-import { type Kind, KINDS, NEEDS } from './tools/ci/file-name.ts';
+import { readDurations } from './tools/ci/durations.ts';
+import { type Kind, KINDS, NEEDS, workersOf } from './tools/ci/file-name.ts';
 
-/** These files take a minute or more. Started last, one of them would run alone. */
-const LONG = /\/(sim|etcd-faults|fencing|processes|with-server|moving-shards|faults|package)[.\w]*\.ts$/;
-
-/** Vitest sorts by project and file size, unless it knows how long each file took before. */
+/** A long file that starts last would run alone. */
 class LongFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
-    const isLong = ({ moduleId }: TestSpecification): number => Number(LONG.test(moduleId));
-    const sorted = await super.sort(files);
-    return sorted.sort((a, b) => isLong(b) - isLong(a));
+    const durations = readDurations();
+    const secondsOf = ({ moduleId }: TestSpecification): number =>
+      durations[relative(this.ctx.config.root, moduleId)] ?? 0;
+    return files.toSorted((a, b) => secondsOf(b) - secondsOf(a));
   }
 }
 
@@ -19,7 +19,7 @@ class LongFirst extends BaseSequencer {
 const TEST_MS = 300_000;
 const SLOW_TEST_MS = 600_000;
 
-const filesOf = (kind: Kind): string => `test/**/*.${kind}{,.full}.test.ts`;
+const filesOf = (kind: Kind): string => `test/**/*.${kind}{,.full,.release}.test.ts`;
 
 type Options = NonNullable<TestProjectInlineConfiguration['test']>;
 
@@ -31,8 +31,7 @@ function project(kind: Kind, options: Options): TestProjectInlineConfiguration {
       include: [filesOf(kind)],
       // One kind runs after the other, so that no test with leases runs beside a compiler or the simulation.
       sequence: { groupOrder: ['unit', ...KINDS].indexOf(kind) },
-      // Most tests spend much of their time waiting for timers, TTLs and leases.
-      maxWorkers: 3,
+      maxWorkers: workersOf(kind),
       // One process transforms the modules for all workers, which wait for it. Later runs and stages reuse its work.
       fsModuleCache: true,
       // The start of a test would clear the mocks of those that run concurrently.
@@ -49,7 +48,10 @@ const BUILT = { globalSetup: 'test/servers/setup.ts' };
 const SLOW = { ...BUILT, testTimeout: SLOW_TEST_MS };
 /** Loading and optimizing the modules takes longer than most tests that need no server. */
 const SHARED = { isolate: false, setupFiles: 'test/shared-process.ts' };
-const COMPUTE_ALONE = [`test/**/*.{${NEEDS.join()}}.compute.test.ts`, 'test/**/*.compute.full.test.ts'];
+const COMPUTE_ALONE = [
+  `test/**/*.{${NEEDS.join()}}.compute.test.ts`,
+  'test/**/*.compute.{full,release}.test.ts',
+];
 
 export default defineConfig({
   test: {
@@ -60,7 +62,7 @@ export default defineConfig({
       project('compute', { ...SLOW, ...SHARED, exclude: COMPUTE_ALONE }),
       project('compute', { ...SLOW, name: 'compute-alone', include: COMPUTE_ALONE }),
       project('leases', SLOW),
-      project('serial', { ...SLOW, maxWorkers: 1, maxConcurrency: 32 }),
+      project('serial', { ...SLOW, maxConcurrency: 32 }),
     ],
     sequence: { sequencer: LongFirst },
     // A process that hangs at the end of a run is a defect in what it tests.

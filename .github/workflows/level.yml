@@ -1,4 +1,4 @@
-# Prepares a machine, and runs one level of CI, or one stage. Everything else is in the npm script.
+# Prepares a machine, and runs one level of CI, or the search. Everything else is in the npm script.
 name: Level
 
 on:
@@ -7,7 +7,7 @@ on:
       script:
         type: string
         required: true
-      stage:
+      arguments:
         type: string
         default: ''
       minutes:
@@ -54,19 +54,22 @@ jobs:
             !~/.cache/holdfast/images
             ~/.cache/go-build
             ~/go/pkg/mod
-          key: ${{ inputs.script }}-${{ inputs.stage }}-${{ hashFiles('src/cli/dev/programs/**', 'harness/servers/programs/**', 'test/servers/needs.ts', 'harness/servers/release.ts') }}
+          key: ${{ inputs.script }}-${{ hashFiles('src/cli/dev/programs/**', 'harness/servers/programs/**', 'test/servers/needs.ts', 'harness/servers/release.ts') }}
           restore-keys: ${{ inputs.script }}-
+      # The levels install the packages themselves.
+      - run: npm ci
+        if: inputs.script == 'search'
       # Root installs the missing system packages, and builds the image.
-      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" npm run "$SCRIPT" -- ${STAGE:+"$STAGE"}
+      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" npm run "$SCRIPT" -- ${ARGUMENTS:+"$ARGUMENTS"}
         env:
           SCRIPT: ${{ inputs.script }}
-          STAGE: ${{ inputs.stage }}
-      # Unpacked into reports/ci/, the results count for `--resume` and `npm run release`.
+          ARGUMENTS: ${{ inputs.arguments }}
+          HOLDFAST_MUTATIONS_SINCE: ${{ github.event.pull_request.base.sha || github.event.before }}
       - uses: actions/upload-artifact@v4
         if: ${{ !cancelled() }}
         with:
-          name: results-${{ inputs.stage || 'first-level' }}
-          path: reports/ci/
+          name: reports-${{ inputs.script }}
+          path: reports/
           overwrite: true
       # The cache is saved without root.
       - run: sudo chown -R "$USER" ~/.cache ~/go

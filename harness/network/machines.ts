@@ -24,7 +24,7 @@ interface EtcdStatus {
 /** The published times of the faults are those of Holdfast without TLS, so its cases need this variable for TLS. */
 const HAS_TLS = Boolean(process.env['HOLDFAST_TEST_TLS']);
 const ALLOW_ROUTING = "sed -i 's/^\\( *- \\)operate$/&\\n\\1route/' /etc/holdfast/keys.yaml";
-export const DISABLE_TLS = 'sed -i /^HOLDFAST_TLS_/d /etc/holdfast/holdfast.env';
+const DISABLE_TLS = 'sed -i /^HOLDFAST_TLS_/d /etc/holdfast/holdfast.env';
 
 export const urlOf = (machine: number): string =>
   `${HAS_TLS ? 'https' : 'http'}://${addressOf(machine)}:7420`;

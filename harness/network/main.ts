@@ -7,14 +7,12 @@ import { runFault } from './machine-fault.ts';
 import { Machines } from './machines.ts';
 import type { CaseName } from './sandbox.ts';
 import { runVanishedWaiters } from './vanished-waiters.ts';
-import { runServiceLevels } from './service-levels.ts';
 
 // The pipe closes when the test runner ends, however it ends.
 process.stdin.resume().once('end', () => process.exit(1));
 const [name, role] = process.argv.slice(2) as [CaseName, Role];
 
 async function runCase(): Promise<unknown> {
-  if (name === 'service-levels') return runServiceLevels();
   if (name === 'installation') return runInstallation();
   if (name === 'renewal' || name === 'host-names' || name === 'replacement') return LIFECYCLE[name]();
   const machines = await Machines.start(process.cwd(), LEADER[role]);

@@ -13,13 +13,7 @@ import { provideTool } from '../servers/programs/table.ts';
 import type { FaultName, Role } from './faults.ts';
 
 export type CaseName =
-  | FaultName
-  | 'vanished-waiters'
-  | 'service-levels'
-  | 'installation'
-  | 'renewal'
-  | 'host-names'
-  | 'replacement';
+  FaultName | 'vanished-waiters' | 'installation' | 'renewal' | 'host-names' | 'replacement';
 
 const NAMESPACES = ['--net', '--pid', '--mount-proc', '--kill-child'];
 

@@ -26,7 +26,7 @@ export async function providePorcupine(): Promise<Binary> {
 
 /**
  * Returns one line for each lock whose history is not linearizable. Without the checker it returns none, so
- * that fault tests still run their other checks; porcupine.etcd.leases.full.test.ts is then a counted skip.
+ * that fault tests still run their other checks; porcupine.etcd.leases.release.test.ts is then a counted skip.
  */
 export async function checkLinearizable(history: readonly Attempt[]): Promise<string[]> {
   if (history.length === 0) throw new Error('the history is empty');

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { ROOT } from '../../harness/servers/holdfast.ts';
 
-/** test/client/packed/client.tools.serial.full.test.ts checks that the tarball exports the same names. */
+/** test/client/packed/client.tools.serial.release.test.ts checks that the tarball exports the same names. */
 const ENTRIES: Record<string, object> = {
   'holdfast-client': await import('../../src/client/index.ts'),
   'holdfast-client/http': await import('../../src/client/http-link.ts'),

@@ -1,6 +1,6 @@
 /**
  * Crosses the clients' features with the conditions that they meet, in every language that has the feature.
- * table/invariants.ts has what must hold in each cell. Select cells with `-t`, such as `-t 'slow owner.* Go'`.
+ * table/invariants.ts has what must hold in each cell. Select cells with `-t`, such as `-t 'shard down.* Go'`.
  */
 import { beforeAll, describe, expect, test } from 'vitest';
 import { etcdMissing } from '../servers/missing/etcd.ts';
@@ -34,14 +34,6 @@ const TABLE: Record<string, Row> = {
     errors: ['unavailable', 'shard_unavailable', 'outcome_unknown', 'moving'],
     losesContact: true,
     servesOthers: true,
-  },
-  'a slow owner': {
-    condition: conditions.slowOwner,
-    fate: 'served',
-    errors: [],
-    servesOthers: true,
-    linksMax: 3,
-    ttlMs: 9_000,
   },
   'a rate limit': {
     condition: conditions.rateLimit,

@@ -25,11 +25,11 @@ import {
   provideNpmTools,
 } from '../../harness/servers/programs/npm.ts';
 import { provideRedisPy } from '../../harness/servers/programs/python.ts';
-import { IS_ON_NEWER_ETCD, provideTool, type ToolName } from '../../harness/servers/programs/table.ts';
+import { provideTool, TEST_ETCD, type ToolName } from '../../harness/servers/programs/table.ts';
 
 /** Tests find each one in `HOLDFAST_<name>`, or the reason why it is missing in `HOLDFAST_<name>_MISSING`. */
 export const ANNOUNCED = {
-  ETCD: () => (IS_ON_NEWER_ETCD ? provideTool('etcd-3.7') : provideProgram('etcd')),
+  ETCD: () => (TEST_ETCD ? provideTool(`etcd-${TEST_ETCD}`) : provideProgram('etcd')),
   HAPROXY: () => provideProgram('haproxy'),
   NGINX: () => provideTool('nginx'),
   KAFKA_SERVER: () => installJavaInCi().then(() => provideProgram('kafka')),
@@ -62,8 +62,8 @@ export const NEEDS: readonly (readonly [paths: RegExp, needs: readonly Need[]])[
   [/\.audit\./, [...ARCHIVE, 'PORCUPINE']],
   [/\.tools\./, [...ARCHIVE, 'HAPROXY', 'REDIS_SERVER', 'PROMETHEUS', 'ALERTMANAGER']],
   [/\.clients\./, ['PYTHON_TOOLS', 'GO', 'STATICCHECK', 'JDK']],
-  [/releases\/(?!stored-(?!trail))|(activity-history|eviction|operations|releases|wait)\.etcd/, ['RELEASE']],
-  [/(kafka|release|releases)\.audit|(conformance|exports)\.clients|compare\.bench/, ['RELEASE']],
+  [/releases\/(?!stored-(?!trail))|\/(eviction|releases|wait)\.etcd/, ['RELEASE']],
+  [/(kafka|release|releases)\.audit|exports\.clients|compare\.bench/, ['RELEASE']],
   // Without root, these tests are skipped.
   [/\.network\./, process.getuid?.() === 0 ? ['PORCUPINE', ...tools('ip', 'nft')] : []],
   [/cluster\.network\.serial\.full/, process.getuid?.() === 0 ? tools('etcdctl') : []],

@@ -1,5 +1,5 @@
 /**
- * A test file's name says how it runs: `NAME[.NEEDS][.front][.KIND][.full].test.ts`, such as
+ * A test file's name says how it runs: `NAME[.NEEDS][.front][.KIND][.LEVEL].test.ts`, such as
  * `takeover.etcd.leases.test.ts`. docs/internals/testing.md explains each word.
  */
 import { basename } from 'node:path';
@@ -11,7 +11,12 @@ export type Kind = 'unit' | (typeof KINDS)[number];
 /** Sets of programs besides Node. test/servers/needs.ts lists them. */
 export const NEEDS = ['etcd', 'redis', 'audit', 'tools', 'bench', 'clients', 'network'];
 
-export type Level = 'ci' | 'full';
+/** A file that names none is in the first. */
+export const LEVELS = ['ci', 'full', 'release'] as const;
+export type Level = (typeof LEVELS)[number];
+
+/** How many files run at once. Most tests spend much of their time waiting for timers, TTLs and leases. */
+export const workersOf = (kind: Kind): number => (kind === 'serial' ? 1 : 3);
 
 export interface TestFile {
   readonly path: string;
@@ -24,10 +29,10 @@ export interface TestFile {
 
 export function parseTestFile(path: string): TestFile {
   const words = basename(path, '.test.ts').split('.').slice(1);
-  const level = words.at(-1) === 'full' ? 'full' : 'ci';
+  const level = LEVELS.find((one) => one === words.at(-1)) ?? 'ci';
   return {
     path,
-    kind: KINDS.find((kind) => kind === words.at(level === 'full' ? -2 : -1)) ?? 'unit',
+    kind: KINDS.find((kind) => kind === words.at(level === 'ci' ? -1 : -2)) ?? 'unit',
     level,
     needsOnlyNode: !words.some((word) => NEEDS.includes(word)),
     usesFront: words.includes('front'),

@@ -1,13 +1,12 @@
 /** Runs the stages of stages.ts. `.ci/run` starts it after the install. */
-import { randomInt } from 'node:crypto';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
 import { Argument, Option, program } from 'commander';
 import { ROOT } from '../../harness/servers/holdfast.ts';
 import { provideFor } from '../../test/servers/needs.ts';
-import type { TestFile } from './file-name.ts';
-import { Records } from './records.ts';
+import { readDurations, secondsOfStage, withResults, writeDurations } from './durations.ts';
+import { type Level, LEVELS, type TestFile } from './file-name.ts';
 import { type Outcome, runStage } from './run-stage.ts';
 import { filesOfStage, type Stage, STAGES } from './stages.ts';
 import { type StageResult, summaryOf } from './summary.ts';
@@ -18,46 +17,28 @@ type Plan = readonly { readonly stage: Stage; readonly files: readonly TestFile[
 program
   .name('.ci/run')
   .addArgument(new Argument('[stage...]', 'run only these stages').choices(STAGES.map(({ name }) => name)))
-  .option('--full', 'run both levels, with a new seed for the property tests')
+  .addOption(new Option('--level <level>', 'run the stages up to this level').choices(LEVELS).default('ci'))
   .option('--only <text...>', 'run only the test files whose paths contain one of these strings')
-  .addOption(
-    new Option('--resume', 'run only the stages that have not passed on this commit').conflicts('only'),
-  )
-  .option('--status', "print each stage's result and time on this commit, and run nothing")
-  .option('--list', 'print the stages and their files, and run nothing')
-  .option('--names', 'print the names of the stages as JSON, and run nothing')
+  .option('--record', 'write the times of what has passed to tools/ci/durations.json')
+  .option('--list', 'print the stages and their files with their recorded times, and run nothing')
   .option('--provide', 'install the programs that the stages need, and run nothing')
   .parse();
-const options = program.opts<{
-  full?: true;
-  only?: string[];
-  resume?: true;
-  status?: true;
-  list?: true;
-  names?: true;
-  provide?: true;
-}>();
-const { full, only } = options;
+const options = program.opts<{ level: Level; only?: string[]; record?: true; list?: true; provide?: true }>();
+const { only } = options;
+const all = listTestFiles();
 
-const records = new Records(ROOT);
-const selected = STAGES.filter(({ name, level }) =>
-  program.args.length > 0 ? program.args.includes(name) : full || level === 'ci',
-).map(({ name }) => name);
-const due = options.resume ? records.notPassed(requireCommit(), selected) : selected;
-
-if (options.names) console.log(JSON.stringify(due));
-else if (options.status || due.length === 0) console.log(records.status(requireCommit(), selected));
-else if (options.list) printPlan(makePlan());
+if (options.list) printPlan(makePlan());
 else await run(makePlan());
 
-function requireCommit(): string {
-  return records.commit() ?? program.error('results are recorded by commit, and this is not a Git checkout');
+function isSelected({ name, level }: Stage): boolean {
+  return program.args.length > 0
+    ? program.args.includes(name)
+    : LEVELS.indexOf(level) <= LEVELS.indexOf(options.level);
 }
 
 function makePlan(): Plan {
-  const all = listTestFiles();
   const isWanted = ({ path }: TestFile): boolean => only?.some((text) => path.includes(text)) ?? true;
-  const plan = STAGES.filter(({ name }) => due.includes(name))
+  const plan = STAGES.filter(isSelected)
     .map((stage) => ({ stage, files: filesOfStage(stage, all).filter(isWanted) }))
     .filter(({ files }) => only === undefined || files.length > 0);
   if (plan.length === 0) program.error(`no test file of these stages matches ${only!.join(' or ')}`);
@@ -65,9 +46,12 @@ function makePlan(): Plan {
 }
 
 function printPlan(plan: Plan): void {
+  const durations = readDurations();
   for (const { stage, files } of plan) {
-    console.log(`${stage.name} (${stage.level}): ${stage.purpose}`);
-    if (stage.script === undefined) for (const { path } of files) console.log(`  ${path}`);
+    const seconds = Math.round(secondsOfStage(stage, files, durations));
+    console.log(`${stage.name} (${stage.level}${seconds > 0 ? `, ${seconds} s` : ''}): ${stage.purpose}`);
+    for (const { path } of stage.isCheck ? [] : files)
+      console.log(`${String(durations[path] ?? '').padStart(8)}  ${path}`);
   }
 }
 
@@ -75,13 +59,11 @@ async function run(plan: Plan): Promise<void> {
   // Exiting runs the handler that ends the current stage's processes.
   for (const signal of ['SIGHUP', 'SIGINT', 'SIGTERM'] as const)
     process.once(signal, () => process.exit(128 + constants.signals[signal]));
-  const seed = full && (process.env['HOLDFAST_TEST_SEED'] ??= String(randomInt(1_000_000_000)));
-  if (seed) console.log(`== HOLDFAST_TEST_SEED=${seed}`);
   const results = await runPlan(plan);
   mkdirSync(join(ROOT, 'reports'), { recursive: true });
   writeFileSync(join(ROOT, 'reports', 'ci.json'), `${JSON.stringify(results, null, 2)}\n`);
+  if (options.record) writeDurations(withResults(readDurations(), results, all));
   console.log(summaryOf(results));
-  if (seed) console.log(`To repeat this run, set HOLDFAST_TEST_SEED=${seed}`);
   process.exitCode = results.some(({ failure }) => failure !== undefined) ? 1 : 0;
 }
 
@@ -98,14 +80,8 @@ async function runPlan(plan: Plan): Promise<StageResult[]> {
       return { failure: undefined, files: [] };
     }),
   );
-  for (const { stage, files } of options.provide ? [] : plan) {
-    // A part of a stage says nothing about the whole.
-    const commit = only === undefined ? records.commit() : undefined;
-    const result = await timed(stage.name, () => runStage(stage, files, only !== undefined));
-    results.push(result);
-    if (commit !== undefined && !records.add(commit, result))
-      console.log(`== ${stage.name} is not recorded, because the checkout changed while it ran\n`);
-  }
+  for (const { stage, files } of options.provide ? [] : plan)
+    results.push(await timed(stage.name, () => runStage(stage, files, only !== undefined)));
   return results;
 }
 

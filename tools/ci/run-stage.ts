@@ -10,7 +10,7 @@ import type { Stage } from './stages.ts';
 import { VITEST } from './test-files.ts';
 
 /** The reporter ends a file that hangs much sooner. These limits end whatever else hangs. */
-const STAGE_MS: Record<Level, number> = { ci: 30 * 60_000, full: 240 * 60_000 };
+const STAGE_MS: Record<Level, number> = { ci: 60 * 60_000, full: 90 * 60_000, release: 240 * 60_000 };
 const REPORTERS = ['--reporter=default', `--reporter=${join(ROOT, 'tools/ci/reporter.ts')}`];
 
 export interface Outcome {

@@ -1,10 +1,11 @@
 /**
- * The stages of CI, in the order in which they run. `.ci/run` runs the first level, and `npm run ci:full` both.
+ * The stages of CI, in the order in which they run. `.ci/run` runs the first level, `npm run ci:full` the first two,
+ * and `npm run release` all three.
  *
  * A pause of a second or two ends a lease or gets a process evicted. So tests that depend on leases never share a
  * stage with compilers, JVMs or the simulation, and a file that has both runs alone.
  */
-import { randomInt } from 'node:crypto';
+import { baseOfChange } from './change.ts';
 import type { Kind, Level, TestFile } from './file-name.ts';
 
 export interface Stage {
@@ -25,11 +26,12 @@ export interface Stage {
   readonly env?: () => Record<string, string>;
 }
 
-const NEW_SEEDS = 100;
+/** A large change gets a sample of its mutations: none starts after this time. */
+export const CHANGED_MUTATIONS_MINUTES = 2;
 
 function stagesOfKinds(level: Level): Stage[] {
   const stage = (kind: Kind, purpose: string): Stage => ({
-    name: level === 'full' ? `${kind}.full` : kind,
+    name: level === 'ci' ? kind : `${kind}.${level}`,
     level,
     purpose,
     kinds: [kind],
@@ -41,18 +43,24 @@ function stagesOfKinds(level: Level): Stage[] {
   ];
 }
 
-function only(...paths: string[]): (file: TestFile) => boolean {
-  return ({ path }) => paths.includes(path);
+function etcdStage(version: string, level: Level, purpose: string, paths: RegExp): Stage {
+  return {
+    name: `etcd-${version}`,
+    level,
+    purpose: `${purpose} on etcd ${version}`,
+    repeats: ({ path }) => paths.test(path),
+    env: () => ({ HOLDFAST_TEST_ETCD: version }),
+  };
 }
 
-const CONFORMANCE = only('test/conformance/conformance.clients.serial.test.ts');
+const isConformance = ({ path }: TestFile): boolean => path.includes('/conformance.clients.');
 
 export const STAGES: readonly Stage[] = [
   { name: 'types', level: 'ci', purpose: 'the type check', script: 'typecheck', isCheck: true },
   {
     name: 'lint',
     level: 'ci',
-    purpose: 'oxlint, prettier, the layout rules and the mutation strings',
+    purpose: "oxlint, prettier, the layout rules, the mutation strings and the levels' budgets",
     script: 'lint',
     isCheck: true,
     kinds: ['lint'],
@@ -72,59 +80,64 @@ export const STAGES: readonly Stage[] = [
     env: () => ({ HOLDFAST_TEST_FRONT: 'node' }),
   },
   ...stagesOfKinds('ci'),
+  {
+    name: 'changed-mutations',
+    level: 'ci',
+    purpose: 'deliberate bugs in the files of this change must be caught',
+    script: 'test:mutations',
+    env: () => ({
+      HOLDFAST_MUTATIONS_SINCE: process.env['HOLDFAST_MUTATIONS_SINCE'] || baseOfChange(),
+      HOLDFAST_MUTATIONS_MINUTES: String(CHANGED_MUTATIONS_MINUTES),
+    }),
+  },
   ...stagesOfKinds('full'),
   {
     name: 'node-front',
     level: 'full',
     purpose: 'the API with --front node',
-    repeats: ({ usesFront }) => usesFront,
+    repeats: ({ usesFront, kind }) => usesFront && kind !== 'unit',
     env: () => ({ HOLDFAST_TEST_FRONT: 'node' }),
   },
-  {
-    name: 'etcd-3.7',
-    level: 'full',
-    purpose: 'storage conformance, backup and restore on etcd 3.7',
-    repeats: only(
-      'test/storage/conformance/store.etcd.leases.test.ts',
-      'test/cli/maintenance/maintenance.etcd.leases.full.test.ts',
-    ),
-    env: () => ({ HOLDFAST_TEST_ETCD: '3.7' }),
-  },
+  etcdStage('3.4', 'full', "the store's conformance", /conformance\/store\.etcd/),
+  etcdStage('3.7', 'full', "the store's conformance, backup and restore", /\/(store|maintenance)\.etcd/),
+  ...stagesOfKinds('release'),
   ...['uws', 'node'].map((front): Stage => ({
     name: `nginx-${front}`,
-    level: 'full',
+    level: 'release',
     purpose: `the conformance of all clients through the supplied nginx, with --front ${front}`,
-    repeats: CONFORMANCE,
+    repeats: isConformance,
     env: () => ({ HOLDFAST_TEST_BEHIND_NGINX: front }),
   })),
   {
     name: 'direct-routing',
-    level: 'full',
+    level: 'release',
     purpose: 'the conformance of the TypeScript client with direct routing and a wrong map',
-    repeats: CONFORMANCE,
+    repeats: isConformance,
     env: () => ({ HOLDFAST_TEST_ROUTING: 'direct' }),
   },
   {
-    name: 'seeds',
-    level: 'full',
-    purpose: 'simulation seeds that are new on each run',
-    repeats: only('test/sim/sim.test.ts'),
-    env: () => ({
-      HOLDFAST_SIM_FROM: process.env['HOLDFAST_SIM_FROM'] ?? String(randomInt(1_000, 1_000_000_000)),
-      HOLDFAST_SIM_SEEDS: process.env['HOLDFAST_SIM_SEEDS'] ?? String(NEW_SEEDS),
-    }),
+    name: 'mutations',
+    level: 'release',
+    purpose: 'all deliberate bugs must be caught',
+    script: 'test:mutations',
+    env: () => ({ HOLDFAST_MUTATIONS_SINCE: '' }),
   },
-  { name: 'mutations', level: 'full', purpose: 'deliberate bugs must be caught', script: 'test:mutations' },
+  { name: 'image', level: 'release', purpose: 'the image; needs Linux and root', script: 'test:image' },
   {
-    name: 'release',
-    level: 'full',
-    purpose: 'the packages of a release, installed and used',
-    script: 'release',
-    // No stage depends on the machine's speed. The nightly workflow compares in a job of its own.
-    args: ['--no-compare'],
+    name: 'compare',
+    level: 'release',
+    purpose: 'this version must not be slower than the latest release',
+    script: 'bench',
+    args: ['compare'],
     isCheck: true,
   },
-  { name: 'image', level: 'full', purpose: 'the image; needs Linux and root', script: 'test:image' },
+  {
+    name: 'packages',
+    level: 'release',
+    purpose: 'the packages for build/release/, installed and used',
+    script: 'pack:all',
+    isCheck: true,
+  },
 ];
 
 export function stageOf({ kind, level }: TestFile): Stage | undefined {

@@ -1,16 +1,11 @@
-/** `npm run release` publishes nothing. build/release/ exists afterwards only if every package has worked. */
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
+/** `npm run pack:all` publishes nothing. build/release/ exists afterwards only if every package has worked. */
 import { cpSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { constants, tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { program } from 'commander';
 import { ROOT } from '../../harness/servers/holdfast.ts';
 import { provideJdk } from '../../harness/servers/programs/java.ts';
 import { provideVirtualEnvironment } from '../../harness/servers/programs/languages.ts';
 import { provideTool } from '../../harness/servers/programs/table.ts';
-import { Records } from '../ci/records.ts';
-import { STAGES } from '../ci/stages.ts';
 import { packArchive } from '../program/archive.ts';
 import { packProgramWheel } from '../program/wheel.ts';
 import {
@@ -36,13 +31,6 @@ import {
   verifyWheel,
 } from './verify.ts';
 
-const options = program
-  .name('npm run release')
-  .description('build and try all packages, for build/release/')
-  .option('--no-compare', 'do not compare the speed with that of the latest release')
-  .parse()
-  .opts<{ compare: boolean }>();
-
 const destination = join(ROOT, 'build/release');
 const scratch = mkdtempSync(join(tmpdir(), 'holdfast-release-'));
 process.once('exit', () => rmSync(scratch, { recursive: true, force: true, maxRetries: 3 }));
@@ -55,32 +43,7 @@ function step(title: string): string {
   return mkdtempSync(join(scratch, 'step-'));
 }
 
-/** Shows its progress. */
-async function compareSpeed(): Promise<void> {
-  console.log('comparing the speed with that of the latest release');
-  const args = ['bench/run.ts', 'compare'];
-  const child = spawn(process.execPath, args, { cwd: ROOT, stdio: 'inherit' });
-  // SIGTERM lets it stop its servers.
-  process.once('exit', () => child.kill('SIGTERM'));
-  const [code] = await once(child, 'exit');
-  if (code === 0) return;
-  const reason = code === 1 ? 'it is slower than the latest release' : 'its speed could not be compared';
-  throw new Error(`${reason}. To release it anyway: npm run release -- --no-compare`);
-}
-
-/** Says which stages of CI have not passed on exactly these files. */
-function reportStages(): void {
-  const records = new Records(ROOT);
-  const names = STAGES.map(({ name }) => name);
-  const missing = records.notPassed(records.commit(), names);
-  if (missing.length === 0) return console.log('every stage of CI has passed on this commit');
-  console.log(`these stages of CI have not passed on this commit: ${missing.join(', ')}`);
-  console.log('to run them: npm run ci:full -- --resume');
-}
-
 try {
-  // First for those who would rather stop now, and again where the output ends.
-  reportStages();
   rmSync(destination, { recursive: true, force: true });
   const out = step(`building ${VERSION}`);
   await run(ROOT, process.execPath, 'tools/sync-version.js', '--check');
@@ -109,19 +72,17 @@ try {
   await verifyJars(step('trying the jars'), out, url, holdfast);
   await verifyChart(step('rendering the chart'), out, helm);
   await server.stop();
-  if (options.compare) await compareSpeed();
 
   const checksums = checksumsOf(out);
   writeFileSync(join(out, 'SHA256SUMS'), checksums);
   for (const name of [...RELEASED, 'SHA256SUMS']) cpSync(join(out, name), join(destination, name));
   console.log(`\n${checksums}\nbuild/release/ has ${VERSION}, commit ${commit ?? 'unknown'}`);
-  reportStages();
   if (commit === undefined || commit.endsWith('-dirty'))
     console.error(
       'warning: these files match no commit; build from a clean checkout before you distribute them',
     );
 } catch (error) {
-  console.error(`the release failed: ${(error as Error).message}`);
+  console.error(`the packages failed: ${(error as Error).message}`);
   // Exiting also ends the server.
   process.exit(1);
 }

@@ -1,6 +1,7 @@
 /** The external programs that only tests and benchmarks need, one row each. */
 import { existsSync, readdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { z } from 'zod';
 import {
   printsVersion,
   provide,
@@ -48,8 +49,8 @@ func main() { ctlv3.MustStart() }
 export const BUILT_ETCDCTL = goBuild('etcdctl', ETCD_VERSION, 'go.etcd.io/etcd/etcdctl/v3', ETCDCTL_MAIN);
 
 const NEWER_ETCD_VERSION = pinned('go.mod', 'go.etcd.io/etcd/server/v3');
-/** Whether the tests run on etcd 3.7 instead of the default version. */
-export const IS_ON_NEWER_ETCD = process.env['HOLDFAST_TEST_ETCD'] === '3.7';
+/** The version of etcd that the tests run on instead of the default one. */
+export const TEST_ETCD = z.enum(['3.4', '3.6', '3.7']).optional().parse(process.env['HOLDFAST_TEST_ETCD']);
 
 const builtEtcdutl = (version: string): Source =>
   goBuild('etcdutl', version, 'go.etcd.io/etcd/etcdutl/v3', ETCDUTL_MAIN);
@@ -88,14 +89,20 @@ const TOOLS = {
     sources: [installed('deno'), condaForge('deno')],
   },
   dig: { title: 'dig', sources: [debian('bind9-dnsutils', 'usr/bin/dig')] },
+  'etcd-3.4': {
+    title: "etcd 3.4, which is Debian 12's",
+    probe: printsVersion(/etcd Version: (3\.4\.\d+)/),
+    sources: [debian('etcd-server', 'usr/bin/etcd', { folder: 'etcd-package' })],
+  },
   'etcd-3.6': { title: 'etcd 3.6', sources: [builtEtcd(ETCD_VERSION)] },
   'etcd-3.7': { title: 'etcd 3.7', sources: [builtEtcd(NEWER_ETCD_VERSION)] },
   etcdctl: { title: 'etcdctl', sources: [BUILT_ETCDCTL] },
   etcdutl: {
     title: 'etcdutl',
-    sources: IS_ON_NEWER_ETCD
-      ? [builtEtcdutl(NEWER_ETCD_VERSION)]
-      : [installed('etcdutl'), builtEtcdutl(ETCD_VERSION)],
+    sources:
+      TEST_ETCD === '3.7'
+        ? [builtEtcdutl(NEWER_ETCD_VERSION)]
+        : [installed('etcdutl'), builtEtcdutl(ETCD_VERSION)],
   },
   gdnsd: { title: 'gdnsd', sources: [debian('gdnsd', 'usr/sbin/gdnsd')] },
   helm: {

@@ -73,11 +73,6 @@ export class Cell {
     );
   }
 
-  /** The connections so far that have carried calls. */
-  get usedLinks(): number {
-    return this.taps.reduce((sum, tap) => sum + tap.used.length, 0);
-  }
-
   get openLinks(): number {
     return this.taps.reduce((sum, tap) => sum + tap.openLinks, 0);
   }

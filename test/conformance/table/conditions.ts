@@ -3,13 +3,9 @@ import { randomUUID } from 'node:crypto';
 import { until } from '../../../harness/patience.ts';
 import { pause } from '../../../harness/servers/holdfast.ts';
 import { Owners } from '../../../harness/servers/owners.ts';
-import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
-import { Relay } from '../../client/live/relay.ts';
 import type { Cell } from './cell.ts';
 import type { Service } from './service.ts';
 
-/** A renewal of a lock of 9 s is then overdue, but in time. */
-const ROUND_TRIP_MS = 1_600;
 const REQUESTS_PER_SECOND = 25;
 /** Long enough for a driver to send its calls, and too short for its client to give up the connection. */
 const IN_FLIGHT_MS = 500;
@@ -36,20 +32,6 @@ export const shardDown: Condition = async (service) => {
   return { begin: () => down.members[0].kill(), end: () => down.members[0].start() };
 };
 
-/** A gateway responds to pings at once, but needs the owner for all else. Direct routing has no such gateway. */
-export const slowOwner: Condition = async (service) => {
-  await service.cluster.startShards(1);
-  const [port] = await freePorts(1);
-  const relay = await Relay.start(port);
-  service.cluster.stopLater({ stop: async () => relay.stop() });
-  const address = new URL(relay.url);
-  const owner = await service.startProcess('owner', ['--advertise', address.host], port);
-  const gateway = await service.startProcess('gateway', ['--role', 'gateway']);
-  service.open(owner, [gateway.port], [Number(address.port), Number(address.port)]);
-  // A shorter delay would let later bytes overtake earlier ones, so the owner stays slow.
-  return { begin: () => (relay.delayMs = ROUND_TRIP_MS / 2) };
-};
-
 export const rateLimit: Condition = async (service) => {
   await service.startTwoOwners(1);
   service.hasRateLimit = true;
@@ -58,7 +40,7 @@ export const rateLimit: Condition = async (service) => {
 
 /** A leak fills the memory, and takes whatever becomes free. Each client also has to reconnect once. */
 export const fullService: Condition = async (service) => {
-  const owner = await service.startProcess('owner', ['--memory-limit', '64MiB']);
+  const owner = await service.startEmbedded(['--memory-limit', '64MiB']);
   service.open(owner, [owner.port], [owner.port, owner.port]);
   const headers = { ...service.headersOf(), 'content-type': 'application/json' };
   const batch = async (ops: object[]): Promise<{ code?: string }[]> => {

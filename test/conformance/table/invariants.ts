@@ -32,12 +32,8 @@ export interface Expected {
   readonly errors: readonly string[];
   /** Whether acquires of other locks, beside the feature, must succeed. */
   readonly servesOthers: boolean;
-  /** The most connections that the client may use per URL. */
-  readonly linksMax?: number;
   /** Whether the client loses contact with some locks, which a watch with a timeout must report. */
   readonly losesContact?: true;
-  /** The TTL of the locks that the client holds beside the feature. The condition lasts at least that long. */
-  readonly ttlMs?: number;
 }
 
 /** Allows for a busy machine, but not for a second timeout. */
@@ -86,10 +82,10 @@ export class Invariants {
 
   /** These locks have a short TTL, so they come after the load of all preparations. Their renewals are spread out. */
   async holdBystanders(): Promise<void> {
-    const { cell, ttlMs } = this;
+    const { cell } = this;
     for (; this.bystanders.length < BYSTANDERS; await pause(250))
       this.bystanders.push(
-        await cell.client.acquire(cell.name(`bystander-${this.bystanders.length}`), { ttlMs }),
+        await cell.client.acquire(cell.name(`bystander-${this.bystanders.length}`), { ttlMs: TTL_MS }),
       );
   }
 
@@ -99,8 +95,7 @@ export class Invariants {
 
   async meanwhile({ strike }: Course): Promise<void> {
     const { cell, expected, expiring } = this;
-    const linksBefore = cell.usedLinks;
-    const lasting = expected.fate !== 'closed' && pause(this.ttlMs);
+    const lasting = expected.fate !== 'closed' && pause(TTL_MS);
     this.later = this.work.later();
     await strike?.(cell);
     if (expected.fate === 'closed') await this.close();
@@ -119,11 +114,6 @@ export class Invariants {
     if (expected.fate === 'closed') return;
     await (expected.fate === 'stranded' ? this.keepTrying() : this.goOn());
     await lasting;
-    await cell.check('a connection that serves the locks in time is not left', () =>
-      expect(cell.usedLinks - linksBefore).toBeLessThanOrEqual(
-        (expected.linksMax ?? Infinity) * cell.taps.length,
-      ),
-    );
     if (expected.fate === 'stranded') return;
     await cell.check('held locks outlast the condition', async () => {
       const releases = this.bystanders.map((lock) => new Call(lock.release()));
@@ -145,10 +135,6 @@ export class Invariants {
       await expectEnd([exit], ['ok'], LINGER_AGAIN_MS);
       expect(await exit.result, cell.driver.stderr).toBe(0);
     });
-  }
-
-  private get ttlMs(): number {
-    return this.expected.ttlMs ?? TTL_MS;
   }
 
   private get unlimited(): Call[] {

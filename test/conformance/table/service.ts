@@ -46,15 +46,11 @@ export class Service {
     return { authorization: `Bearer ${this.keyOf(principal)}` };
   }
 
-  /** Starts one process on the cluster's shards, or on embedded ones. */
-  async startProcess(name: string, args: readonly string[], port?: number): Promise<HoldfastServer> {
-    const folder = join(this.cluster.folder, name);
+  /** Starts one process on embedded shards. */
+  async startEmbedded(args: readonly string[]): Promise<HoldfastServer> {
+    const folder = join(this.cluster.folder, 'embedded');
     await mkdir(folder);
-    const { endpoints } = this.cluster;
-    const options = { ...this.optionsWith(args), folder, ...(port && { port }) };
-    return this.cluster.stopLater(
-      await startHoldfast({ ...options, ...(endpoints.length > 0 && { etcd: endpoints }) }),
-    );
+    return this.cluster.stopLater(await startHoldfast({ ...this.optionsWith(args), folder }));
   }
 
   async startTwoOwners(shards: number): Promise<void> {
@@ -100,8 +96,8 @@ export class Service {
   }
 
   private optionsWith(args: readonly string[]) {
-    const ofOwner = args.includes('gateway') ? [] : ['--workers', '1', '--direct-routing'];
-    return { args: ['--keys', this.keysFile, ...ofOwner, ...args], env: ENV, apiKey: this.keyOf(WITNESS) };
+    const own = ['--keys', this.keysFile, '--workers', '1', '--direct-routing'];
+    return { args: [...own, ...args], env: ENV, apiKey: this.keyOf(WITNESS) };
   }
 
   private async writeKeys(limits: readonly object[]): Promise<void> {

@@ -22,6 +22,7 @@ test.each([
   ['test/a.front.process.test.ts', 'test'],
   ['test/a.etcd.leases.test.ts', 'leases'],
   ['test/a.clients.serial.full.test.ts', 'serial.full'],
+  ['test/a.compute.release.test.ts', 'compute.release'],
   ['test/a.full.test.ts', undefined],
 ])('the stage of %s is %s', (path, stage) => expect(stageOf(parseTestFile(path))?.name).toBe(stage));
 
@@ -39,13 +40,13 @@ test('every row of the needed programs selects a file', () => {
   expect(NEEDS.filter(([pattern]) => !listed.some(({ path }) => pattern.test(path)))).toEqual([]);
 });
 
-test('every test that the guarantees cite runs in the first level', () => {
+test('every test that the guarantees cite runs in ci:full', () => {
   const page = readFileSync(join(ROOT, 'docs/reference/guarantees.md'), 'utf8');
   const cited = page.match(/(?<=\.\.\/)test\/[\w./-]+/g)!;
   // The files in test/e2e/api/ are the suites of one test file.
   const paths = cited.map((path) =>
     path.replace(/^test\/e2e\/api\/.*/, 'test/e2e/api.front.process.test.ts'),
   );
-  const firstLevel = listed.filter((file) => stageOf(file)?.level === 'ci').map(({ path }) => path);
-  expect(paths.filter((path) => !firstLevel.includes(path))).toEqual([]);
+  const fixed = listed.filter(({ level }) => level !== 'release').map(({ path }) => path);
+  expect(paths.filter((path) => !fixed.includes(path))).toEqual([]);
 });

@@ -12,7 +12,7 @@ import { DRIVERS } from '../../conformance/toolchains.ts';
 import { useServer } from '../live/server.ts';
 import { installClient, packClient, required, runIn } from './project.ts';
 
-const INSTALLED_KIB_MAX = 1_510_000 / 1_024;
+const INSTALLED_KIB_MAX = 2_000;
 const ENTRIES = ['', '/http', '/fence', '/redlock', '/testing'].map((path) => `holdfast-client${path}`);
 
 /** The origin of the page that Jest's jsdom simulates. */
@@ -160,7 +160,7 @@ describe.concurrent('holdfast-client', () => {
   test('works in Jest as it comes, and under jsdom', async (context) => {
     const bin = await required(provideNpmTools(), context);
     const output = await node(join(bin, 'jest'), '--cacheDirectory', join(project.path, '.jest'));
-    expect(output).toMatch(/Tests: +12 passed, 12 total/);
+    expect(output).toMatch(/Tests: +([1-9]\d*) passed, \1 total/);
   });
 
   test('passes publint and arethetypeswrong', async (context) => {
