@@ -7,44 +7,23 @@
  * tree, in `$XDG_CACHE_HOME/holdfast/build-<commit>`.
  */
 import { execFile, execFileSync, spawnSync } from 'node:child_process';
-import { readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import {
-  libraryNeedingNewerGlibc,
-  rebindToOlderGlibc,
-} from '../../src/api/transports/listeners/rebind-glibc.ts';
 import { cacheFolder, mustRun, type Say } from '../../src/cli/dev/programs/provide.ts';
 import { provide, type Binary } from '../../src/cli/dev/programs/provisioner.ts';
 import { cached } from '../../src/cli/dev/programs/sources.ts';
 import { ROOT } from './holdfast.ts';
 
-/** 0.13.0, the only release that tests build. test/e2e/releases/stored has what earlier ones stored. */
-export const LATEST_RELEASE = '3ebe9a69';
+/** 0.14.0, the only release that tests build. test/e2e/releases/stored has what earlier ones stored. */
+export const LATEST_RELEASE = '96615f77';
 
 const ARCHIVE_BYTES_MAX = 256 * 1024 * 1024;
 
 /** Finds the release or other commit, or builds it. `path` is the folder with its dist/. */
-export async function provideRelease(release: string): Promise<Binary> {
+export function provideRelease(release: string): Promise<Binary> {
   const source = cached(`build-${release}`, 'building it', (work, say) => build(release, work, say));
-  const built = await provide({ title: `release ${release}`, sources: [{ ...source, version: release }] });
-  rebindUws(built.path);
-  return built;
-}
-
-/**
- * Before glibc 2.38, 0.13.0 can't load uWebSockets.js by itself. It gets the binary that today's server would
- * load, so that a comparison runs both on the same front end.
- */
-function rebindUws(program: string): void {
-  const options = { cwd: program, encoding: 'utf8' } as const;
-  const { stderr } = spawnSync(process.execPath, ['--eval', "require('@uwsjs/core')"], options);
-  const binary = libraryNeedingNewerGlibc(stderr);
-  if (binary === undefined) return;
-  // Another process may load or rebind it at the same time.
-  const copy = `${binary}.${process.pid}`;
-  writeFileSync(copy, rebindToOlderGlibc(readFileSync(binary)));
-  renameSync(copy, binary);
+  return provide({ title: `release ${release}`, sources: [{ ...source, version: release }] });
 }
 
 /** Runs the command line of the release in `program`. Returns its output, and rejects if it fails. */

@@ -34,7 +34,6 @@ export class WaitCanceller {
    * @param op of kind cancelWait, without a waiter's number. It is changed, and used until the promise settles
    */
   async cancel(op: Op): Promise<Result<number>> {
-    if (!this.routing.upgrade.isFinal) return { code: 'mixed_versions' };
     this.routing.locator.locate(op);
     const queue = await this.readQueue(op);
     if (queue.code !== undefined) return queue;

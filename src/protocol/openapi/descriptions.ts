@@ -46,8 +46,6 @@ export const DESCRIPTIONS: Readonly<Record<RouteId, readonly string[]>> = {
     'Needs the right `admin`. Each acquire of this `owner` that is in the queue fails with',
     '`cancelled_by_admin`, and no holder is affected. An empty `owner` selects the waiters that have none.',
     'A client that misses the rejection, because it is reconnecting, waits again at the end of the queue.',
-    '',
-    'Until an upgrade from 0.13.0 is final, this returns `mixed_versions`.',
   ],
   getLock: [
     '`mode` and `limit` are absent while the lock is free. Holders include their `metadata`, up to 1 MiB',

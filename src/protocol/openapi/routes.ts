@@ -202,7 +202,7 @@ export const ROUTES = {
     summary: "End an owner's waits for a lock",
     body: 'CancelWaitBody',
     responses: { 200: 'Cancelled' },
-    errors: [...OP_ERRORS, 'mixed_versions'],
+    errors: OP_ERRORS,
   },
   getLock: {
     method: 'GET',

@@ -53,7 +53,7 @@ describe.skipIf(etcdMissing || releaseMissing)('the upgrade', () => {
   async function expectPreviousRejected(): Promise<void> {
     const late = await stage.spawn(previous);
     expect((await late.ended).code).toBe(78);
-    expect(late.output).toContain('has format 6');
+    expect(late.output).toContain('has format 7');
   }
 
   it('of a data folder is final before the first request, unless --allow-rollback is set', async () => {
@@ -63,16 +63,14 @@ describe.skipIf(etcdMissing || releaseMissing)('the upgrade', () => {
     expect(await diagnosis()).toEqual(matching(/^warn .*not final.*--allow-rollback/));
     const { lockToken } = (await stage.http.acquire('kept', { ttlMs: 600_000 })).body;
     const body = { owner: 'nobody', reason: 'a test' };
-    const cancelWait = async () =>
-      (await stage.http.call('POST', '/v1/locks/kept/cancel-wait', { body })).body;
-    expect(await cancelWait()).toMatchObject({ code: 'mixed_versions' });
+    // The calls of the previous release don't wait for this upgrade.
+    expect((await stage.http.call('POST', '/v1/locks/kept/cancel-wait', { body })).status).toBe(200);
     await stage.server.stop();
     await stage.start(previous);
     await stage.server.kill();
 
     expect(await upgradeOf(await stage.start(current))).toEqual({ final: true });
     expect((await stage.http.renew('kept', lockToken)).status).toBe(200);
-    expect(await cancelWait()).toEqual({ cancelled: 0 });
     await stage.server.stop();
     await expectPreviousRejected();
     expect(await upgradeOf(await stage.start(reversible))).toEqual({ final: true });
@@ -85,7 +83,7 @@ describe.skipIf(etcdMissing || releaseMissing)('the upgrade', () => {
     await (await stage.start(reversible)).kill();
     const store = openEmbeddedStore({ name: 's0', folder: join(stage.folder, 'data', 's0') });
     const cluster = await store.get(CLUSTER_KEY).finally(() => store.close());
-    expect(decodeClusterRecord(cluster!.value)).toMatchObject({ format: 5, finalFormat: 5 });
+    expect(decodeClusterRecord(cluster!.value)).toMatchObject({ format: 6, finalFormat: 6 });
     expect(await upgradeOf(await stage.start(previous))).toEqual({ final: true });
     expect((await listed(stage.http)).map(nameOf)).toEqual(before.map(nameOf));
   });
@@ -96,8 +94,8 @@ describe.skipIf(etcdMissing || releaseMissing)('the upgrade', () => {
     const { lockToken } = (await stage.http.acquire('kept', { ttlMs: 600_000 })).body;
     const early = await stage.spawn(current);
     expect((await early.ended).code).toBe(78);
-    expect(early.output).toContain('The upgrade to 0.13.0 is not final');
-    expect(await diagnosis('--shards', 'shards.yaml')).toEqual(matching(/^fail .*0.13.0 is not final/));
+    expect(early.output).toContain('The upgrade to 0.14.0 is not final');
+    expect(await diagnosis('--shards', 'shards.yaml')).toEqual(matching(/^fail .*0.14.0 is not final/));
     await heldUpBy(old, '--allow-rollback');
     await old.stop();
     await heldUpBy(await stage.start(reversible), '--allow-rollback');
@@ -138,16 +136,16 @@ describe.skipIf(etcdMissing || releaseMissing)('the upgrade', () => {
     const old = await stage.start(previous);
     const { lockToken } = (await stage.http.acquire('kept', { ttlMs: 600_000 })).body;
     const upgraded = await stage.start(current);
-    await heldUpBy(upgraded, `process 127.0.0.1:${old.port} (0.13.0)`);
+    await heldUpBy(upgraded, `process 127.0.0.1:${old.port} (0.14.0)`);
     const gateway = await stage.start({ program: previous.program, args: ['--role', 'gateway'] });
     const holding = await stage.start({ args: ['--role', 'gateway', '--allow-rollback'] });
     await heldUpBy(upgraded, `--allow-rollback is set on gateway 127.0.0.1:${holding.port}`);
     expect(await diagnosis('--shards', 'shards.yaml')).toEqual(
-      matching(/^warn .*rollback to 0.13.0 is possible: --allow-rollback/),
+      matching(/^warn .*rollback to 0.14.0 is possible: --allow-rollback/),
     );
     old.signal('SIGSTOP');
     await holding.stop();
-    await heldUpBy(upgraded, `still runs: gateway 127.0.0.1:${gateway.port} (0.13.0)`);
+    await heldUpBy(upgraded, `still runs: gateway 127.0.0.1:${gateway.port} (0.14.0)`);
     const follower = await stage.start({ args: ['--role', 'gateway'] });
     await gateway.stop();
 
