@@ -11,6 +11,11 @@ export interface Result {
   readonly fencingToken?: number;
 }
 
+/** All that a restore warns of when no run has read the replaced data. */
+export const WITHOUT_EVIDENCE: unknown = expect.stringMatching(
+  /^warning: .* has no record of the data that is replaced .*\nwarning: API keys that were revoked .*\n$/,
+);
+
 /** Acquires enough locks to reach every shard. */
 export async function acquireAll(
   { url }: HoldfastServer,

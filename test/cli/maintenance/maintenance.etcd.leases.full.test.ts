@@ -35,7 +35,14 @@ import { etcdMissing } from '../../servers/missing/etcd.ts';
 import { provideTool } from '../../../harness/servers/programs/table.ts';
 import { holdfast, type Ran } from '../command.ts';
 import { doctor, matching } from '../doctor/report.ts';
-import { acquireAll, expectRestored, statusesOf, underLoad, verifiedFiles } from './locks.ts';
+import {
+  acquireAll,
+  expectRestored,
+  statusesOf,
+  underLoad,
+  verifiedFiles,
+  WITHOUT_EVIDENCE,
+} from './locks.ts';
 import { until } from '../../../harness/patience.ts';
 
 const MIB = 1024 ** 2;
@@ -244,7 +251,7 @@ describe.skipIf(etcdMissing)('a shard of three members and a small one', () => {
       await until(() => expect(server.output).toContain('will be served in'));
       expect(await restore()).toMatchObject(running);
       await server.kill();
-      expect(await restore()).toMatchObject({ code: 0, stderr: '' });
+      expect(await restore()).toMatchObject({ code: 0, stderr: WITHOUT_EVIDENCE });
       server = await startHoldfast(options());
       await expectRestored(server, lost);
     },

@@ -7,7 +7,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { startEtcd } from '../../../src/cli/dev/servers/etcd.ts';
 import { freePorts } from '../../../src/cli/dev/servers/ports.ts';
 import { holdfast } from '../../cli/command.ts';
-import { acquireAll, expectRestored } from '../../cli/maintenance/locks.ts';
+import { acquireAll, expectRestored, WITHOUT_EVIDENCE } from '../../cli/maintenance/locks.ts';
 import { PROVISION_MS, shardOn } from '../../../harness/servers/etcd.ts';
 import { type HoldfastServer, startHoldfast, temporaryFolder } from '../../../harness/servers/holdfast.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
@@ -53,7 +53,7 @@ it.skipIf(etcdMissing || releaseMissing)(
     const byThisVersion = async () =>
       expect(await holdfast(restore, folder)).toMatchObject({
         code: 0,
-        stderr: '',
+        stderr: WITHOUT_EVIDENCE,
       });
     const rounds = [
       { restores: byThisVersion, serves: { program } },

@@ -11,7 +11,7 @@ import { startHoldfast } from '../../../harness/servers/holdfast.ts';
 import { provideTool } from '../../../harness/servers/programs/table.ts';
 import { holdfastOf } from '../../../harness/servers/release.ts';
 import { holdfast } from '../../cli/command.ts';
-import { acquireAll, expectRestored } from '../../cli/maintenance/locks.ts';
+import { acquireAll, expectRestored, WITHOUT_EVIDENCE } from '../../cli/maintenance/locks.ts';
 import { useFolder } from '../../folder.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
 import { releasesWith, unpack } from './stored/archives.ts';
@@ -56,7 +56,7 @@ it.skipIf(etcdMissing).each(releasesWith(FILE))('restores a backup of %s', async
   await writeShards(folder, etcd);
 
   const restore = ['shards', 'restore', 'saved', ...SETTINGS, '--accept-two-holders'];
-  expect(await holdfast(restore, folder)).toMatchObject({ code: 0, stderr: '' });
+  expect(await holdfast(restore, folder)).toMatchObject({ code: 0, stderr: WITHOUT_EVIDENCE });
   const server = await startHoldfast({ folder, args: SERVE });
   onTestFinished(() => server.kill());
   await expectRestored(server, JSON.parse(await readFile(join(folder, 'lost.json'), 'utf8')));

@@ -14,10 +14,13 @@ import type { SavedShard } from '../manifest.ts';
 /** The data folder in deploy/systemd/holdfast-etcd.service. */
 const ETCD_FOLDER = '/var/lib/holdfast-etcd';
 
+/** A process of the cluster has not stopped yet. */
+export class StillRunning extends CommandError {}
+
 /**
  * Fails if an owner or gateway uses the shard, or waits for its halt to end. A snapshot brings back the keys of
  * processes that are long gone, so this waits for their leases to expire.
- * @throws CommandError, ShardError
+ * @throws StillRunning, ShardError
  */
 export async function checkUnused(store: ShardStore): Promise<void> {
   const until = performance.now() + LIMITS.restoredLeasesMs;
@@ -37,7 +40,7 @@ export async function checkUnused(store: ShardStore): Promise<void> {
     const [{ who, modRevision }] = signs.sort((a, b) => b.modRevision - a.modRevision);
     first ??= modRevision;
     if (modRevision <= first && performance.now() < until + longestFailureTimes(running).extraMs) continue;
-    throw new CommandError(
+    throw new StillRunning(
       Exit.unavailable,
       `${who} is still running on shard ${store.name}: stop all Holdfast processes first`,
     );

@@ -72,8 +72,10 @@ const time = z.preprocess(
   z.union([z.iso.date(TIME), z.iso.datetime({ offset: true, error: TIME })], TIME),
 );
 
+export const keyId = z.string(ID).regex(/^[a-z0-9]{4,32}$/, ID);
+
 const keyShape = {
-  id: z.string(ID).regex(/^[a-z0-9]{4,32}$/, ID),
+  id: keyId,
   hash: z.string(HASH).regex(/^sha256:[0-9a-f]{64}$/, HASH),
   principal: words('a name', LIMITS.principalBytesMax),
   namespace: words('a name', LIMITS.namespaceBytesMax).default(DEFAULT_NAMESPACE),
@@ -133,7 +135,7 @@ export function checkKeysFile(content: unknown, path: string): Callers {
   return { keys, issuers: openIssuers(issuers, path), allowances: allowancesOf(limits, path) };
 }
 
-function entryOf(key: z.output<typeof keySchema>): KeyEntry {
+export function entryOf(key: z.output<typeof keySchema>): KeyEntry {
   return {
     id: key.id,
     hash: Buffer.from(key.hash.slice('sha256:'.length), 'hex'),
