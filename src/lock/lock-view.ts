@@ -59,7 +59,11 @@ export function queueLength(slot: Slot, row: number): number {
  */
 export function delayLeftMs(slot: Slot, row: number, now: number): number {
   const delay = slot.contendedLockOf(row)?.delay ?? 0;
-  return delay === 0 ? 0 : Math.max(0, Math.ceil(slot.claims.freeAt(delay) - now));
+  if (delay === 0) return 0;
+  // In floating point, `(now + 5000) - now` can be slightly above 5000, so rounding that up would add a millisecond.
+  const freeAt = slot.claims.freeAt(delay);
+  const wholeMs = Math.floor(freeAt - now);
+  return Math.max(0, now + wholeMs < freeAt ? wholeMs + 1 : wholeMs);
 }
 
 /**

@@ -74,6 +74,17 @@ describe('a forced release', () => {
 describe('a lock delay', () => {
   const delayed = { lockDelayMs: 5_000, ttlMs: 1_000 } as const;
 
+  it('is never reported as longer than it is', () => {
+    for (let tenths = 0; tenths < 10; tenths++) {
+      rig = new SlotRig();
+      take('a', delayed);
+      rig.trip();
+      rig.now += 3_000 + tenths / 10;
+      rig.expireAll();
+      expect(take('b').retryAfterMs).toBe(5_000);
+    }
+  });
+
   it('blocks all acquires after a claim ends without a release', () => {
     take('a', delayed);
     rig.trip();
