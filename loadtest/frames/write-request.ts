@@ -31,6 +31,7 @@ export function writeRequest(out: GrowingBytes, op: Op, idempotencyKey = NONE): 
     if (kind === Kind.release && op.flags & KindFlag.sentOnce.bit) flags |= Flag.sentOnce;
     if (kind === Kind.release && op.has(KindFlag.succeeded)) flags |= Flag.succeeded;
     if (kind === Kind.release && op.has(KindFlag.failed)) flags |= Flag.failed;
+    if (op.isEarly) flags |= Flag.early;
     if (op.hasFiring) flags |= Flag.firing;
     out.view.setUint8(at + 3, hasOptional ? flags | Flag.optional : flags);
     if (op.hasFiring) appendFiring(out, at, op);

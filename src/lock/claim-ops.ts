@@ -5,6 +5,7 @@
 import { LIMITS } from '../platform/limits.ts';
 import { KindFlag, Mode, type Op } from '../platform/op.ts';
 import { reportLock } from './acquire.ts';
+import { mayEndEarly } from './early-release.ts';
 import { endOneClaim, endExpiredClaim, applyClaimEnd } from './endings.ts';
 import { endFiring, reportedBy, reportLate } from './firings.ts';
 import { OWN_BYTES_MAX } from './journal/effects.ts';
@@ -127,6 +128,8 @@ export function release(decision: Decision, found: number, op: Op, out: Outcome)
     leaveQueue(decision, row, WithdrawReason.released, 'cancelled');
   } else {
     out.heldMs = heldFor(slot, row, now);
+    const isFiring = slot.jobs?.claimed.has(slot.fencingToken(row)) ?? false;
+    out.isEarly = op.isEarly && !isFiring && mayEndEarly(slot.arena, row - slot.arena.base);
     const mustRemember = mustRememberToken(slot.arena, row - slot.arena.base, op.flags, slot.servedFrom);
     endOneClaim(decision, row, EndReason.released, mustRemember);
   }

@@ -25,6 +25,8 @@ export class Outcome {
   current = false;
   /** Release: how long the claim was held, in ms. */
   heldMs = 0;
+  /** Release: it has ended a claim, and its caller may be told before the commit (early-release.ts). */
+  isEarly = false;
   /** Effects were written. */
   changed = false;
 
@@ -57,6 +59,7 @@ export class Outcome {
     this.ttlMs = 0;
     this.armable = false;
     this.current = false;
+    this.isEarly = false;
     this.changed = false;
     this.queued = 0;
     this.released = 0;

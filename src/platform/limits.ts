@@ -26,6 +26,8 @@ export const LIMITS = {
    * least this long. Most TTLs are 10–60 s.
    */
   ttlUnrecordedMs: 60_000,
+  /** The longest TTL of a claim that is released early, which is how late a crash can then free it. */
+  earlyTtlMsMax: 60_000,
   /** A waiting acquire keeps its request open, so the wait is bounded. */
   waitMsMax: 300_000,
   /** Permits of a semaphore, and holders of a shared lock. The response to a get lists them all. */
@@ -263,6 +265,15 @@ export const LIMITS = {
   /** Number and total size of the responses of one round, which are held in memory until its commit. */
   roundResponsesMax: 65_536,
   roundResponseBytesMax: 8 * MiB,
+  /** How long a round with only early releases waits for an op whose caller needs a commit. */
+  earlyLingerMs: 5,
+  /**
+   * Above this many responses per round, in all workers of a process together, callers wait for the CPU and not for the
+   * store. An interim response would then cost more than it saves.
+   */
+  earlyRoundResponsesMax: 200,
+  /** How long a socket holds the final response to an early release, so that it can share a frame. */
+  confirmationHoldMs: 10,
   /** Size of the lock states sent to watchers in one round. The remaining watchers get a later state. */
   roundWatchBytesMax: 4 * MiB,
   /** How often a worker checks for expired claims and requests. A claim is freed at most this late. */

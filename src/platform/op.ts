@@ -334,6 +334,15 @@ export class Op {
     this.argument = Number(value);
   }
 
+  /** Whether this release's caller accepts an interim response, and retries until it has the final one. */
+  get isEarly(): boolean {
+    return this.kind === Kind.release && this.argument !== 0;
+  }
+  set isEarly(value: boolean) {
+    this.requireKind(1 << Kind.release);
+    this.argument = Number(value);
+  }
+
   /** The slot in which the session has locks. `slot` is the session's home. */
   get joinedSlot(): number {
     this.requireKind(JOIN_OR_ACTIVATE);

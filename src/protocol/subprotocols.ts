@@ -5,7 +5,7 @@ export type ClusterStorage = 'etcd' | 'embedded';
 
 export interface Subprotocol {
   readonly isBinary: boolean;
-  /** Whether a release may say that its acquire was sent once (KindFlag.sentOnce). */
+  /** Whether a release may say that its acquire was sent once (KindFlag.sentOnce), or be marked as early. */
   readonly hasSentOnce: boolean;
   /**
    * Whether the response to a ping names the cluster. Such a ping is exempt from the rate limit, because a

@@ -25,7 +25,7 @@ test('a JSON ping names the cluster since v1.2, even over the rate limit', async
   ];
   for (const { ws } of [current, older]) ws.send('{"id":1,"op":"ping"}');
   expect(await jsonResponses(current, 1)).toEqual([
-    { id: 1, status: 200, cluster: CLUSTER_ID, storage: 'etcd', restore: RESTORE },
+    { id: 1, status: 200, cluster: CLUSTER_ID, storage: 'etcd', restore: RESTORE, earlyRelease: true },
   ]);
   expect(await jsonResponses(older, 1)).toMatchObject([{ code: 'rate_limited' }]);
 });

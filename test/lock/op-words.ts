@@ -29,6 +29,7 @@ export interface OpWords {
   readonly owner?: string;
   readonly metadata?: string;
   readonly fencingToken?: number;
+  readonly isEarly?: boolean;
   readonly mode?: (typeof MODE_NAMES)[number];
   readonly limit?: number;
   readonly permits?: number;
@@ -127,6 +128,7 @@ export function opOf(words: OpWords): Op {
 function setNumbers(op: Op, words: OpWords): void {
   op.ttlMs = words.ttlMs ?? 0;
   op.argument = words.fencingToken ?? 0;
+  if (words.isEarly && words.kind === 'release') op.isEarly = true;
   op.mode = Mode[words.mode ?? 'exclusive'];
   op.limit = words.limit ?? 0;
   op.permits = words.permits ?? 0;

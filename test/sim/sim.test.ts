@@ -15,9 +15,10 @@ import type { ProfileName } from './profiles.ts';
 import { run } from './run.ts';
 import { expectPassed } from './seeds.ts';
 
-/** docs/reference/guarantees.md cites this file for sessions, jobs and aborts, so the features are not drawn. */
+/** docs/reference/guarantees.md cites this file for sessions, jobs, aborts and early releases, so the features are not drawn. */
 const QUICK_RUNS: readonly [ProfileName, Features][] = [
   ['everything', ['codecs', 'keys', 'wideSessions', 'standby', 'aborts', 'jobs']],
+  ['kills', ['codecs', 'gateways', 'jobs', 'earlyReleases']],
   ['waits', ['codecs', 'namespaces', 'quotas', 'standby', 'gateways', 'aborts', 'jobs']],
   ['homes', ['codecs', 'audit', 'shardOrder', 'wideSessions']],
 ];

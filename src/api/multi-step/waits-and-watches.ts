@@ -359,6 +359,8 @@ export class WaitsAndWatches implements Connection, Waits {
     request.read(op);
     op.kind = kind;
     op.flags = 0;
+    // In a release, the mark of a standby would read as that of an early one.
+    op.argument = 0;
     if (kind === Kind.cancel && request.cancelFlag !== undefined) op.set(request.cancelFlag);
     op.id = id;
     op.connection = this.number;

@@ -23,6 +23,7 @@ import type { Listener } from '../transports/listeners/listener.ts';
 import { serveAuditCall } from '../relay/audit-calls.ts';
 import { PeerSocket } from '../transports/sockets/peer-socket.ts';
 import type { RouteLayout } from '../transports/sockets/routes-event.ts';
+import { HeldConfirmations } from '../transports/sockets/held-confirmations.ts';
 import { SilentWaiters } from '../transports/sockets/silent-waiters.ts';
 import { WebSockets } from '../transports/sockets/web-sockets.ts';
 import type { SocketContext } from '../transports/sockets/socket-context.ts';
@@ -212,6 +213,7 @@ export class Front {
       region: core.settings.identity.region,
       load: () => this.webSockets.clients - 1,
       silentWaiters: this.silentWaiters,
+      confirmations: new HeldConfirmations(clock),
       connections: this.connections,
       routing: core.routing,
       clock,

@@ -10,7 +10,8 @@
  *
  * `flags` is as in op.ts, except that the `forwarded` bit means that `address` is present, and the top
  * bit means that `optional` is present. An address is sent only to processes that declare support for
- * it (storage/slots/formats.ts). Bit 1 of the request's fourth byte marks a standby.
+ * it (storage/slots/formats.ts). Bit 1 of the request's fourth byte marks a standby, and bit 2 an
+ * early release.
  */
 import { LIMITS } from '../../platform/limits.ts';
 import { Kind, KIND_FLAG_BITS, type Op, OpFlag } from '../../platform/op.ts';
@@ -36,7 +37,7 @@ const FLAGS = OpFlag.full | OpFlag.madeToken | OpFlag.events | KIND_FLAG_BITS;
 const HAS_OPTIONAL = 0x80;
 const HAS_ADDRESS = OpFlag.forwarded;
 const EXTRA_AT = 3;
-const Extra = { firing: 1, standby: 2 } as const;
+const Extra = { firing: 1, standby: 2, early: 4 } as const;
 const WAITED_MS_MAX = 0xffff_ffff;
 
 /** Appends `op` as a forward. */
@@ -58,6 +59,7 @@ export function writeForward(out: GrowingBytes, op: Op, id: number, waitedMs: nu
   const requestAt = writeCheckedRequest(out, op);
   op.id = own;
   if (op.isStandby) out.bytes[requestAt + EXTRA_AT] = Extra.standby;
+  else if (op.isEarly) out.bytes[requestAt + EXTRA_AT] = Extra.early;
   if (!op.hasFiring) return;
   out.ensure(FIRING_HEAD_BYTES + op.firingLength);
   out.bytes[requestAt + EXTRA_AT] |= Extra.firing;
@@ -102,6 +104,7 @@ export function readForward(bytes: Uint8Array, view: DataView, at: number, end: 
   if (op.flags & OpFlag.madeToken && (!MAKES_TOKEN.has(op.kind) || op.tokenLength !== 16)) return -1;
   const extra = next < 0 ? 0 : bytes[request + EXTRA_AT];
   if (extra & Extra.standby && op.kind === Kind.acquire) op.isStandby = true;
+  if (extra & Extra.early && op.kind === Kind.release) op.isEarly = true;
   return extra & Extra.firing ? readForwardedFiring(view, next, end, op) : next;
 }
 

@@ -364,7 +364,7 @@ export class PeerLink {
   /** Handles an interim response or a claim's event. The id of an event is the connection that it is for. */
   private handleInterim(id: number, status: number, at: number, end: number): void {
     const { source, inFlight } = this;
-    if (status > Event.changed) {
+    if (status > Event.changed && status !== Event.released) {
       source.view.setUint32(at + RESPONSE_ID_AT, NO_FORWARD, true);
       this.groups.add(id, at, end);
       return;
@@ -373,7 +373,8 @@ export class PeerLink {
     if (i < 0) return;
     source.view.setUint32(at + RESPONSE_ID_AT, inFlight.id[i], true);
     this.groups.add(inFlight.connection[i], at, end);
-    if (inFlight.attach(i)) this.settings.routing.forwardDone(inFlight.slot[i]);
+    // An early release stays in flight, so it times out, and newer ops of its slot wait for it if the owner changes.
+    if (status !== Event.released && inFlight.attach(i)) this.settings.routing.forwardDone(inFlight.slot[i]);
   }
 
   /**

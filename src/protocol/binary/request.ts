@@ -63,6 +63,7 @@ const Flag = {
   standby: 64,
   succeeded: 32,
   failed: 64,
+  early: 128,
 } as const;
 const FIRING_TAIL_BYTES = 6;
 const ACQUIRE_BYTES = 19;
@@ -155,7 +156,8 @@ export function parseRequest(
     if (flags & Flag.events) op.flags |= OpFlag.events;
     if (flags & Flag.cached) op.set(KindFlag.cached);
     if (flags & Flag.sentOnce) op.set(KindFlag.sentOnce);
-    if (flags >= Flag.firing) {
+    if (flags & Flag.early) op.isEarly = true;
+    if (flags & (Flag.firing | Flag.standby)) {
       if (kind === Kind.acquire) op.isStandby = (flags & Flag.standby) !== 0;
       if (kind !== Kind.acquire || flags & Flag.firing)
         return parseWithFiring(view, at, flags, op, caller, keyedTokens);
@@ -200,7 +202,8 @@ function parseWithFiring(
 
 function flagsOf(kind: number, hasSentOnce: boolean): number {
   if (kind === Kind.acquire) return Flag.labels | Flag.optional | Flag.events | Flag.firing | Flag.standby;
-  if (kind === Kind.release) return Flag.succeeded | Flag.failed | (hasSentOnce ? Flag.sentOnce : 0);
+  if (kind === Kind.release)
+    return Flag.succeeded | Flag.failed | (hasSentOnce ? Flag.sentOnce | Flag.early : 0);
   if (kind === Kind.get) return Flag.cached;
   if (kind === Kind.downgrade) return Flag.labels;
   if (kind === Kind.adopt) return Flag.labels | Flag.optional | Flag.events;

@@ -3,7 +3,7 @@
  * them, binary sockets send them unchanged, and JSON responses are rendered from them.
  *
  * A request gets exactly one final response. Responses with a status below 200 are events: some precede
- * the final response (queued, changed), others belong to no request (lost, contended).
+ * the final response (queued, changed, released), others belong to no request (lost, contended).
  *
  *   response := size:u32 id:u32 status:u16 code:u8 sections:u8 section* permits?      little-endian
  *     1 claim   := fencingToken:u64 ttlMs:u32 waitedMs:u32 expiresInMs:u32
@@ -76,9 +76,13 @@ export const Event = {
   move: 106,
   /** For direct routing: `detail` has the slots of this process, as JSON. */
   routes: 107,
+  /** An early release has been decided, but not committed. It has the id of that request. */
+  released: 108,
 } as const;
 /** The lowest status of a final response. Final statuses mean the same as in HTTP. */
 export const FINAL_STATUS_MIN = 200;
+/** The success of a release that has had the event `released`. A client's socket sends it as 204, without hurry. */
+export const CONFIRMED_STATUS = 299;
 
 export const RESPONSE_HEAD_BYTES = 12;
 

@@ -1,7 +1,7 @@
 /**
  * Data after the last section of a response, which readers that don't know it skip.
  *
- *   of a ping         restore:u64
+ *   of a ping         restore:u64 features:u64
  *   of a keep-alive   count:u16 fencingToken:u64*    the session's locks that were forced out; also from its stubs
  */
 import { type ByteSource, type GrowingBytes, readU64, writeU64 } from '../bytes.ts';
@@ -10,9 +10,13 @@ import { endResponse, type OpResponse } from './response.ts';
 /** A longer list is replaced by the entry 0, which stands for any lock. */
 export const FORCED_MAX = 1_000;
 
+/** The bit of `features` that says that a release may be marked as early. */
+const EARLY_RELEASE = 1;
+
 /** Extends the last response in `out`, which begins at `start`. */
-export function addRestore(out: GrowingBytes, start: number, restore: number): void {
+export function addPingTrailer(out: GrowingBytes, start: number, restore: number): void {
   addU64(out, restore);
+  addU64(out, EARLY_RELEASE);
   endResponse(out, start);
 }
 

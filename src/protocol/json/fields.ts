@@ -12,7 +12,7 @@ export const FieldSource = {
   item: 1,
   /** A request on a WebSocket. */
   socket: 2,
-  /** A request on a WebSocket whose subprotocol has `sentOnce`. */
+  /** A request on a WebSocket whose subprotocol has `sentOnce` and `early`. */
   socketWithSentOnce: 3,
   /** An HTTP body that also has the name and the token. */
   named: 4,
@@ -90,7 +90,8 @@ const SOCKET: Readonly<Record<string, number>> = {
 
 /** Returns '' if an op of this kind accepts `field` from this source, and an error message otherwise. */
 export function fieldRejection(kind: number, source: FieldSource, field: string): string {
-  if (source === FieldSource.socketWithSentOnce && kind === Kind.release && field === 'sentOnce') return '';
+  const isReleaseFlag = kind === Kind.release && (field === 'sentOnce' || field === 'early');
+  if (isReleaseFlag && source === FieldSource.socketWithSentOnce) return '';
   if (kind === Kind.acquire && field === 'standby')
     return source === FieldSource.socket || source === FieldSource.socketWithSentOnce
       ? ''

@@ -18,6 +18,7 @@ export const FREQUENT_BYTES_MAX = 6 * (LIMITS.nameBytesMax + LIMITS.ownerBytesMa
 const kept = new TextWriter(64 * 1024);
 
 const ID = new Phrase('{"id":');
+const RELEASED = new Phrase('{"event":"released","id":');
 const STATUS = new Phrase(',"status":');
 const NAME = new Phrase(',"name":');
 const LOCK_TOKEN = new Phrase(',"lockToken":"');
@@ -111,10 +112,8 @@ export class KeptRequest implements JsonRequest {
 
   /** Writes the whole message, with the members that `renderOutcome` has. */
   writeFrequent(out: TextWriter, response: OpResponse): void {
-    const { clientId: id } = this;
     out.phrase(ID);
-    if (typeof id === 'number') out.number(id);
-    else out.text(JSON.stringify(id));
+    this.writeId(out);
     out.phrase(STATUS);
     out.number(response.status);
     if (this.kind !== Kind.release) {
@@ -125,6 +124,28 @@ export class KeptRequest implements JsonRequest {
       writeClaim(out, response);
     }
     out.character('}');
+  }
+
+  /** Writes the interim response to an early release. */
+  writeReleased(out: TextWriter): void {
+    out.phrase(RELEASED);
+    this.writeId(out);
+    out.character('}');
+  }
+
+  /** Writes its final response. */
+  writeConfirmed(out: TextWriter): void {
+    out.phrase(ID);
+    this.writeId(out);
+    out.phrase(STATUS);
+    out.number(204);
+    out.character('}');
+  }
+
+  private writeId(out: TextWriter): void {
+    const { clientId: id } = this;
+    if (typeof id === 'number') out.number(id);
+    else out.text(JSON.stringify(id));
   }
 
   private keepToken(lockToken: string): void {

@@ -384,7 +384,8 @@ export class OpBuilder {
         else if (value !== 'strong') this.problem(pointer, 'must be strong or cached');
         return;
       case 'standby':
-        if (typeof value === 'boolean') this.op.isStandby = value;
+      case 'early':
+        if (typeof value === 'boolean') this.op[field === 'early' ? 'isEarly' : 'isStandby'] = value;
         else this.problem(pointer, 'must be true or false');
         return;
       case 'waiters':

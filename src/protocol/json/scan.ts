@@ -1,7 +1,7 @@
 /**
  * A fast path that reads ordinary WebSocket requests without allocating objects. A request is ordinary
  * if it is a valid acquire, renewal, release or read in printable ASCII, with no fields besides id, op,
- * name, lock token, TTL, owner, waitMs, mode, limit and sentOnce. Nearly all frames contain only such
+ * name, lock token, TTL, owner, waitMs, mode, limit, sentOnce and early. Nearly all frames contain only such
  * requests. For any other frame `read` returns false, and the general parser (request.ts) handles the
  * whole frame and reports its errors.
  *
@@ -45,7 +45,8 @@ const WAIT = 11;
 const MODE = 12;
 const LIMIT = 13;
 const SENT_ONCE = 14;
-const WORDS = 15;
+const EARLY = 15;
+const WORDS = 16;
 /** Marks a request whose id has not been read yet. */
 const NO_ID = -1;
 
@@ -98,6 +99,7 @@ const FIELDS = Object.entries({
   owner: OWNER,
   waitMs: WAIT,
   sentOnce: SENT_ONCE,
+  early: EARLY,
   mode: MODE,
   limit: LIMIT,
 }).map(([name, word]) => ({ name: new Literal(`"${name}":`), word }));
@@ -170,6 +172,7 @@ class JsonScan {
     op.mode = Math.max(0, words[start + MODE] - 1);
     op.limit = words[start + LIMIT];
     op.flags |= words[start + SENT_ONCE];
+    if (words[start + EARLY] !== 0) op.isEarly = true;
   }
 
   /** The length of the token's stored form in `view`. */
@@ -240,7 +243,8 @@ class JsonScan {
       case MODE:
         return this.readOneOf(MODES, at, start + MODE);
       case SENT_ONCE:
-        return this.hasSentOnce ? this.readOneOf(TRUE, at, start + SENT_ONCE) : FAILED;
+      case EARLY:
+        return this.hasSentOnce ? this.readOneOf(TRUE, at, start + word) : FAILED;
       case WAIT:
         return this.readInteger(at, start + WAIT, 0, LIMITS.waitMsMax, 1);
       case LIMIT:
@@ -326,7 +330,8 @@ class JsonScan {
     if ((words[start + OWNER] | words[start + WAIT] | words[start + MODE]) !== 0 && kind !== ACQUIRE)
       return false;
     if ((words[start + MODE] === Mode.semaphore + 1) !== (words[start + LIMIT] !== 0)) return false;
-    if (words[start + SENT_ONCE] !== 0 && words[start + KIND] !== Kind.release) return false;
+    if ((words[start + SENT_ONCE] | words[start + EARLY]) !== 0 && words[start + KIND] !== Kind.release)
+      return false;
     if (words[start + OWNER + 1] - words[start + OWNER] > LIMITS.ownerBytesMax) return false;
     return words[start + TOKEN] === 0 || (kind & (ACQUIRE | HELD)) !== 0;
   }

@@ -9,6 +9,9 @@
  *   outcome_unknown   the op may have taken effect; includes the token if the server generated it
  *
  * Events and interim responses (ResponseFlag.isEvent) are sent as decided or not at all.
+ *
+ * No response leaves as decided before its round has succeeded. The one exception is the interim response to an early
+ * release (responses/early-responses.ts), which travels with the rejections.
  */
 import { CODES, codeOfWire } from '../../platform/errors.ts';
 import { LIMITS, ttlPadMs } from '../../platform/limits.ts';

@@ -28,6 +28,7 @@ import type { Quotas } from './quotas.ts';
 import type { StateAdmission } from './responses/state-admission.ts';
 import { decide, reject } from './responses/decide.ts';
 import { writeAgedLock } from './responses/describe.ts';
+import { EarlyResponses } from './responses/early-responses.ts';
 import type { OverloadReason } from '../../platform/metrics/overload-reasons.ts';
 import { LargeReads, TOO_MANY_LARGE_READS } from './responses/large-reads.ts';
 import { ResponseFlag, Round } from './responses/round.ts';
@@ -42,7 +43,7 @@ interface Shard extends ShardWith<'index' | 'ownedSlots' | 'living'> {
   readonly space: { readonly watermark: Watermark };
 }
 
-interface Host extends FastPathHost, WorkerWith<'clock' | 'counters'> {
+interface Host extends FastPathHost, WorkerWith<'clock' | 'counters' | 'upgrade'> {
   readonly quotas: Quotas | undefined;
   readonly memorySpace: { readonly watermark: Watermark };
   readonly cacheConnection: number;
@@ -53,7 +54,7 @@ interface Host extends FastPathHost, WorkerWith<'clock' | 'counters'> {
 }
 
 export class OpIntake {
-  /** Rejections and responses to cached reads: they need no round trip. */
+  /** Rejections, responses to cached reads and the interim responses to early releases: they need no round trip. */
   readonly rejections = new Round();
   readonly fastPath: FastPath;
   private readonly host: Host;
@@ -61,6 +62,7 @@ export class OpIntake {
   private readonly roundTrips: RoundTrips;
   private readonly attached: AttachedClients;
   private readonly undecided: UndecidedOps;
+  private readonly early: EarlyResponses;
   private readonly largeReads = new LargeReads();
 
   constructor(shard: Shard, host: Host) {
@@ -69,7 +71,8 @@ export class OpIntake {
     this.roundTrips = shard.roundTrips;
     this.attached = shard.attached;
     this.undecided = shard.undecided;
-    this.fastPath = new FastPath(host, shard.attached.notifications, shard.roundTrips);
+    this.early = new EarlyResponses(this.rejections, shard.roundTrips, host.upgrade);
+    this.fastPath = new FastPath(host, shard.attached.notifications, shard.roundTrips, this.early);
   }
 
   /** True if undecided ops are queued; every further op must queue behind them. */
@@ -207,7 +210,7 @@ export class OpIntake {
     else if (this.largeReads.isOverLimit(op) || !this.host.largeStates.admits(owned.slot, op, now))
       reject(round, op, this.overloaded('expensive_read'), TOO_MANY_LARGE_READS);
     else {
-      const decided = decide(owned.slot, op, now, this.attached.notifications);
+      const decided = decide(owned.slot, op, now, this.attached.notifications, this.early);
       if (decided === 'changed') this.roundTrips.slotChanged(owned);
       else if (decided === 'slot_full') this.host.counters.countOverloaded('slot_full');
     }

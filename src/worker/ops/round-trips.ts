@@ -9,6 +9,9 @@
  * which proves that the term still existed after they were decided. While a commit has no reply
  * the shard is *in doubt*: nothing is decided until the term knows the outcome.
  *
+ * A round is sent when somebody waits for it. One with only early releases lingers for a few ms, so that the next
+ * acquire shares its commit instead of waiting for it to end.
+ *
  * One round is in flight to a nearby shard, and several to a distant one (term/). They end in order. A
  * commit that hands slots over or changes the term's state travels alone: the worker needs its exact
  * revision, and no read may prolong a claim in a slot that has left.
@@ -46,7 +49,7 @@ interface Shard extends ShardWith<'index' | 'report' | 'serve' | 'loseTerm'> {
   proceed(now: number): void;
 }
 
-interface Host extends WorkerWith<'clock' | 'counters'> {
+interface Host extends WorkerWith<'clock' | 'counters' | 'workers'> {
   readonly delivery: Delivery;
   readonly budget: Pick<BackgroundBudget, 'spend'>;
   readonly slots: Pick<SlotRegistry, 'forget'>;
@@ -80,6 +83,9 @@ interface InTerm {
   readonly checkpoints: Checkpoints;
 }
 
+/** The weight of the latest round in `usualResponses`. */
+const LATEST_WEIGHT = 1 / 16;
+
 /** Nothing is sent, but the round trips of the last term may still be running. */
 const BETWEEN_TERMS = { name: 'between terms' } as const;
 
@@ -105,6 +111,12 @@ export class RoundTrips implements PipelineOwner<SentRound> {
   private confirmedSeq = 0;
   private readonly pace = new Pace();
   private readonly spacing: RoundSpacing;
+  /** It counts from when the round with the number `lingeringRound` began to linger. */
+  private readonly linger: RoundSpacing;
+  private lingeringRound = 0;
+  /** A moving average of the responses per round that was sent. */
+  private usualResponses = 0;
+  private readonly crowdedAbove: number;
   private phase: InTerm | typeof BETWEEN_TERMS = BETWEEN_TERMS;
   /** Round trips that have not ended, including those of earlier terms. */
   private running = 0;
@@ -129,6 +141,8 @@ export class RoundTrips implements PipelineOwner<SentRound> {
     this.trail = trail;
     this.stallMs = shard.limits.stallMs;
     this.spacing = new RoundSpacing(host.clock, () => this.sendIfDue());
+    this.linger = new RoundSpacing(host.clock, () => this.sendIfDue());
+    this.crowdedAbove = LIMITS.earlyRoundResponsesMax / host.workers;
     this.spare = [new Round(trail), new Round(trail)];
     this.open = attached.notifications.round;
   }
@@ -177,9 +191,10 @@ export class RoundTrips implements PipelineOwner<SentRound> {
     this.termRecordChanged = this.phase.name === 'in term';
   }
 
-  /** From now on no commit is made for checkpoints alone. */
+  /** From now on no commit is made for checkpoints alone, and no round lingers. */
   drain(): void {
     this.stopping = true;
+    if (this.open.earlyReleases > 0) this.sendIfDue();
   }
 
   // ---- the open round
@@ -198,6 +213,11 @@ export class RoundTrips implements PipelineOwner<SentRound> {
   acceptsOps(now: number): boolean {
     if (this.isInDoubt || !this.open.hasCapacity()) return false;
     return this.inFlightMs(now) < this.stallMs;
+  }
+
+  /** Whether so many ops share a round that the process is short of CPU time, rather than waiting for the store. */
+  get isCrowded(): boolean {
+    return this.usualResponses > this.crowdedAbove || this.open.count > 2 * this.crowdedAbove;
   }
 
   /** Call after effects of the slot were added to the open round. */
@@ -278,7 +298,7 @@ export class RoundTrips implements PipelineOwner<SentRound> {
       if (this.isDue(checkpoints)) this.sendIfSpaced(phase);
     } else if (!this.isInDoubt) {
       pipeline.resendStale();
-      if (!this.open.isEmpty() && pipeline.mayFollow() && !this.hasChanges(checkpoints))
+      if (this.isOpenRoundDue() && pipeline.mayFollow() && !this.hasChanges(checkpoints))
         this.sendIfSpaced(phase);
     }
   }
@@ -297,11 +317,24 @@ export class RoundTrips implements PipelineOwner<SentRound> {
 
   private isDue(checkpoints: Checkpoints): boolean {
     return (
-      !this.open.isEmpty() ||
+      this.isOpenRoundDue() ||
       this.attached.hasWatchStatesDue ||
       this.hasChanges(checkpoints) ||
       (!this.stopping && checkpoints.isUrgent(this.host.clock.now()))
     );
+  }
+
+  /** If the round only lingers, a timer calls `sendIfDue` again. */
+  private isOpenRoundDue(): boolean {
+    const { open, linger } = this;
+    if (open.earlyReleases === 0) return !open.isEmpty();
+    const isAwaited = open.count > open.earlyReleases || this.attached.hasWatchStatesDue;
+    if (isAwaited || this.stopping || !open.hasCapacity()) return true;
+    if (this.lingeringRound !== this.openRoundNumber) {
+      this.lingeringRound = this.openRoundNumber;
+      linger.since = this.host.clock.now();
+    }
+    return linger.isOver(LIMITS.earlyLingerMs);
   }
 
   /** A commit is due even without an effect. */
@@ -319,7 +352,8 @@ export class RoundTrips implements PipelineOwner<SentRound> {
     const round = this.open;
     const number = ++this.sentRounds;
     const sentAt = this.host.clock.now();
-    this.spacing.sentAt = sentAt;
+    this.spacing.since = sentAt;
+    this.usualResponses += (round.count - this.usualResponses) * LATEST_WEIGHT;
     this.attached.writeWatchStates(round, sentAt);
     this.open = this.spare.pop() ?? new Round(this.trail);
     this.open.limitEntry(this.entryBytesMax);

@@ -156,6 +156,7 @@ export interface Request {
   metadata?: string;
   ttlMs?: number;
   fencingToken?: number;
+  isEarly?: boolean;
   flags?: number;
   waitMs?: number;
 }
@@ -181,6 +182,7 @@ function opOf(request: Request): Op {
   op.flags = request.flags ?? 0;
   op.ttlMs = request.ttlMs ?? 0;
   op.argument = request.fencingToken ?? 0;
+  if (request.isEarly) op.isEarly = true;
   op.waitMs = request.waitMs ?? 0;
   op.bytes = Buffer.concat(texts);
   [op.keyLength, op.tokenLength, op.ownerLength, op.metadataLength, op.sessionLength] = texts.map(

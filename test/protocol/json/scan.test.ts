@@ -28,6 +28,7 @@ const ordinary = fc.oneof(
   ),
   fc.record({ op: fc.constant('acquire'), id, name, mode: fc.constant('semaphore'), limit }),
   fc.record({ op: fc.constant('release'), id, name, lockToken: token, sentOnce: fc.constant(true) }),
+  fc.record({ op: fc.constant('release'), id, name, lockToken: token, early: fc.constant(true) }),
   fc.record({ op: fc.constant('release'), id, name, lockToken: token }),
   fc.record({ op: fc.constant('renew'), id, name, lockToken: token, ttlMs }),
   fc.record({ op: fc.constant('get'), id, name }),
@@ -39,7 +40,7 @@ const odd = fc.constantFrom<unknown>(
   ...[false, 'exclusive', 'semaphore', LIMITS.waitMsMax + 1, LIMITS.holdersMax + 1],
 );
 const field = fc.constantFrom(
-  ...'op id name lockToken ttlMs owner waitMs mode limit sentOnce metadata x'.split(' '),
+  ...'op id name lockToken ttlMs owner waitMs mode limit sentOnce early metadata x'.split(' '),
 );
 const any = fc.oneof(
   { weight: 3, arbitrary: ordinary },

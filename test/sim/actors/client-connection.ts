@@ -11,7 +11,7 @@ import { coordinatorOf } from '../../../src/api/multi-step/coordinators.ts';
 import type { FrontCore } from '../../../src/api/wiring/front-core.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { Op, OpFlag } from '../../../src/platform/op.ts';
-import { type ResponseBytes, FINAL_STATUS_MIN } from '../../../src/protocol/binary/response.ts';
+import { type ResponseBytes, Event, FINAL_STATUS_MIN } from '../../../src/protocol/binary/response.ts';
 import { NO_REQUEST } from '../../../src/worker/ops/responses/notification-writer.ts';
 import type { Callers } from '../features/callers.ts';
 import {
@@ -57,6 +57,8 @@ interface Pending {
   /** How much longer than the request timeout it may take. */
   readonly longerMs: number;
   readonly text: string;
+  /** For an early release: whether its one interim response may still come. */
+  mayGetInterim?: boolean;
   readonly reply: (reply: Reply) => void;
 }
 
@@ -161,7 +163,7 @@ export class ClientConnection implements Connection {
       else if (taker !== undefined) this.coordinate(op, frame, index, longer, taker);
       else if (op.waitMs > 0) this.beginWait(op, frame, index, longer);
       else {
-        this.open(op, { ...longer, longerMs: 0 });
+        this.open(op, { ...longer, longerMs: 0, mayGetInterim: op.isEarly });
         this.core.routing.submit(op);
       }
     }
@@ -205,11 +207,25 @@ export class ClientConnection implements Connection {
         continue;
       }
       const response = readReply(source, next);
+      if (response.status === Event.released) {
+        this.releasedEarly(id, response);
+        continue;
+      }
       const pending = this.end(id, `status ${response.status}`);
       if (pending === undefined) continue;
       this.checkWaited(pending, response, this.host.forwardedAt(this.number, id));
       pending.reply(response);
     }
+  }
+
+  private releasedEarly(id: number, response: Reply): void {
+    const pending = this.pending.get(id);
+    if (!pending?.mayGetInterim)
+      return this.host.complain(
+        `an interim response that op ${id} of connection ${this.number} must not get`,
+      );
+    pending.mayGetInterim = false;
+    pending.reply(response);
   }
 
   reject(id: number, code: ErrorCode): void {

@@ -4,6 +4,7 @@
  */
 import type { Clock } from '../../../src/platform/clock.ts';
 import { KindFlag, OpFlag } from '../../../src/platform/op.ts';
+import { Event } from '../../../src/protocol/binary/response.ts';
 import { describe } from '../checks/checker.ts';
 import type { Frame } from './client-connection.ts';
 import {
@@ -57,6 +58,10 @@ export interface Submission {
   readonly metadata?: string;
   /** `sentOnce` for a release, `cached` for a get. */
   readonly flags?: number;
+  /** For a release. By default, as `Client.marksEarly`. */
+  readonly isEarly?: boolean;
+  /** Called at an interim response, unless the release is over. */
+  readonly onInterim?: () => void;
 }
 
 /** `reply` is undefined if the outcome is unknown. */
@@ -95,6 +100,8 @@ export class Client {
   stoppedAt = Infinity;
   /** Mean time between two actions of an actor, in ms. */
   paceMs = 120;
+  /** Whether it marks all its releases as early, also those that the service must not treat so. */
+  marksEarly = false;
 
   private readonly scheduler: Scheduler;
   private readonly transport: Transport;
@@ -244,7 +251,10 @@ export class Client {
 
   /** Like `sendUnrecorded`. */
   sendRequest(request: Request, onReply: (reply: Reply) => void): void {
-    const reply = (_: number, response: Reply): void => this.after(0, () => onReply(response));
+    const reply = (_: number, response: Reply): void => {
+      if (response.status === Event.released) this.history.releasedEarly.add(request.token);
+      else this.after(0, () => onReply(response));
+    };
     this.transport.send({ requests: [request], reply, lost: () => undefined });
   }
 
@@ -272,6 +282,11 @@ export class Client {
       const record = records[index];
       if (reply?.status === 100) {
         if (open.has(index)) record.queuedAt = Math.min(record.queuedAt, this.now);
+        return;
+      }
+      if (reply?.status === Event.released) {
+        this.history.releasedEarly.add(record.token);
+        if (open.has(index)) queue[index].submission.onInterim?.();
         return;
       }
       if (!open.delete(index)) return unheard(index);
@@ -327,6 +342,7 @@ export class Client {
       ttlMs,
       flags: this.flags(target, claim) | flags,
       metadata: submission.metadata ?? this.metadata(op),
+      ...(op === 'release' && (submission.isEarly ?? this.marksEarly) && { isEarly: true }),
       ...target,
     };
   }

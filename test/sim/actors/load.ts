@@ -10,6 +10,7 @@ import { Aborter } from '../features/aborter.ts';
 import { ADMIN, NEIGHBOUR, NEIGHBOUR_PREFIX } from '../features/callers.ts';
 import { Client } from './client.ts';
 import { COOL, CROWDS, FORCED, HOT, NAMES, OF_SESSIONS, targetsFor } from './desired-state.ts';
+import { EarlyReleaser } from '../features/early-releaser.ts';
 import { force } from './forcer.ts';
 import { sendHerd } from './herd.ts';
 import { intrude } from '../features/intruder.ts';
@@ -42,7 +43,9 @@ const BURST_EVERY_MS = 250;
 export function newClient(cluster: Cluster, random: Random, history: History, name: string): Client {
   const { scheduler, options } = cluster;
   const transport = cluster.transport(name);
-  return new Client(scheduler, random.fork(name), name, history, transport, options.requestTimeoutMs);
+  const client = new Client(scheduler, random.fork(name), name, history, transport, options.requestTimeoutMs);
+  client.marksEarly = cluster.has('earlyReleases');
+  return client;
 }
 
 /** Starts the clients, and returns those that must be stopped at the end. */
@@ -109,6 +112,12 @@ function loadOfFeatures(cluster: Cluster, random: Random, profile: Profile, hist
   if (cluster.has('quotas') && !profile.hasSideLoad) exhaustQuota(cluster, join('greedy'));
   if (cluster.has('aborts')) new Aborter(cluster, join('aborter'));
   if (cluster.has('jobs')) new JobRunner(cluster, [join('replica0'), join('replica1')]);
+  if (cluster.has('earlyReleases')) {
+    // One lock has two rivals, and the other can be held only by its own client.
+    const [first, second] = [join('early0'), join('early1')];
+    new EarlyReleaser(cluster, first, 'early/own');
+    for (const client of [first, second]) new EarlyReleaser(cluster, client, 'early/shared');
+  }
   if (cluster.has('namespaces')) {
     const neighbour = join(NEIGHBOUR);
     const names = HOT.map((name) => NEIGHBOUR_PREFIX + name);

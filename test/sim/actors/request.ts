@@ -6,6 +6,7 @@ import { Buffer } from 'node:buffer';
 import { CODES, codeOfWire, type ErrorCode } from '../../../src/platform/errors.ts';
 import { Kind, KindFlag, Mode, type Op, OpFlag, SESSION_KEY } from '../../../src/platform/op.ts';
 import {
+  CONFIRMED_STATUS,
   OpResponse,
   type ResponseBytes,
   readResponse,
@@ -35,6 +36,7 @@ export interface Request extends Target {
   readonly flags: number;
   /** JSON, or '' for none. */
   readonly metadata: string;
+  readonly isEarly?: boolean;
   readonly firing?: string;
   /** 0: none. */
   readonly keepMs?: number;
@@ -114,6 +116,7 @@ export function fillOp(op: Op, request: Request, bytesOf = tokenBytes): Op {
   op.metadataLength = metadata.length;
   op.ttlMs = request.ttlMs;
   op.argument = request.fencingToken;
+  if (request.isEarly) op.isEarly = true;
   op.mode = Mode[request.mode];
   op.limit = request.limit;
   op.permits = request.permits === 1 ? 0 : request.permits;
@@ -147,7 +150,8 @@ export function readReply(source: ResponseBytes, at: number): Reply {
   const timed = (sections & (Section.claim | Section.verdict)) !== 0;
   const code = response.code === 0 ? '' : (codeOfWire(response.code) ?? 'internal');
   return {
-    status: response.status,
+    // As a socket sends it.
+    status: response.status === CONFIRMED_STATUS ? 204 : response.status,
     code,
     isClaim,
     fencingToken: timed ? response.fencingToken : 0,

@@ -162,8 +162,10 @@ export class History {
   /** Claims that a late copy of an acquire created after a careless release. */
   revived = 0;
   readonly claims = new Map<string, Claim>();
-  /** By token: when the client of an aborted acquire got the response to its release. */
+  /** By token: when the client of an aborted acquire, or of an early release, had its release confirmed. */
   readonly abortedAt = new Map<string, number>();
+  /** The tokens whose release has had an interim response. */
+  readonly releasedEarly = new Set<string>();
   /** Closed connections of clients, and when they closed: by the client, or because the process ended. */
   readonly closedAt: ReadonlyMap<number, number>;
   /** The subset of `closedAt` whose process died. */
@@ -202,6 +204,7 @@ export type Rule =
   | 'repeat'
   | 'rejected'
   | 'orphan'
+  | 'early release'
   | 'queue'
   | 'delay'
   | 'live client'

@@ -24,6 +24,7 @@
  */
 import { Buffer } from 'node:buffer';
 import { checkAborts } from '../features/abort-audit.ts';
+import { checkEarlyReleases } from '../features/early-audit.ts';
 import type { AuditOptions } from './audit-options.ts';
 import { describe } from './checker.ts';
 import {
@@ -90,6 +91,7 @@ export function checkStores(
   for (const claim of history.claims.values()) if (honestClocks) checkPromise(claim, grants, violations);
   if (history.ops.length > 0) checkRevivals(locks.grants, options, violations);
   if (honestClocks) violations.push(...checkAborts(locks.grants, history));
+  violations.push(...checkEarlyReleases(history));
   if (prompt) checkPrompt(grants, history, violations);
   if (prompt) checkDelays(locks.delays, violations);
   for (const { of, closedAt } of locks.stubs) {

@@ -82,6 +82,7 @@ function fieldsOf(request: Request, flags: number): Fields {
     outcome: request.outcome,
     reason: op === 'force' ? REASON : undefined,
     sentOnce: op === 'release' ? (flags & KindFlag.sentOnce.bit) !== 0 : undefined,
+    early: request.isEarly || undefined,
     consistency: op === 'get' && flags & KindFlag.cached.bit ? 'cached' : undefined,
   };
 }

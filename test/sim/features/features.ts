@@ -33,6 +33,8 @@ const CHANCES = {
   aborts: 0.4,
   /** Replicas run the firings of two jobs. */
   jobs: 0.4,
+  /** Clients mark their releases as early, and some go on at the interim response. */
+  earlyReleases: 0.5,
 } as const;
 
 export type Feature = keyof typeof CHANCES;

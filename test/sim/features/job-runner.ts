@@ -8,7 +8,7 @@ import { PLAIN, SIDE_PREFIX } from '../checks/history.ts';
 import type { Cluster } from '../cluster.ts';
 
 /** The history has no requests for these, because the model of linearizability lacks firings. */
-const JOBS = [`${SIDE_PREFIX}job/a`, `${SIDE_PREFIX}job/b`];
+export const JOBS = [`${SIDE_PREFIX}job/a`, `${SIDE_PREFIX}job/b`];
 /** A new firing is due this often, and latecomers try any of the last few. */
 const PERIOD_MS = 1_500;
 const LATE_PERIODS = 8;

@@ -8,6 +8,7 @@ import { ABORT_MUTATIONS } from './aborts.ts';
 import type { Mutation } from './mutation.ts';
 import { COMMIT_LOG_MUTATIONS } from './commit-log.ts';
 import { COMMIT_MUTATIONS } from './commits.ts';
+import { EARLY_RELEASE_MUTATIONS } from './early-releases.ts';
 import { EVICTION_MUTATIONS } from './evictions.ts';
 import { FAST_PATH_MUTATIONS } from './fast-path.ts';
 import { FIRING_MUTATIONS } from './firings.ts';
@@ -479,4 +480,5 @@ export const MUTATIONS: readonly Mutation[] = [
   ...ABORT_MUTATIONS,
   ...FEATURE_MUTATIONS,
   ...FIRING_MUTATIONS,
+  ...EARLY_RELEASE_MUTATIONS,
 ];

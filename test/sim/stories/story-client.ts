@@ -8,6 +8,7 @@ import type { Scheduler } from '../world/scheduler.ts';
 const TTL_MS = 30_000;
 const STATUSES: Readonly<Record<number, string>> = {
   100: 'queued',
+  108: 'released early',
   200: 'ok',
   201: 'granted',
   204: 'released',
@@ -66,8 +67,8 @@ export class StoryClient {
     return this.send(requestOf('renew', lock, this.name));
   }
 
-  release(lock: string): Heard {
-    return this.send(requestOf('release', lock, this.name));
+  release(lock: string, { isEarly = false } = {}): Heard {
+    return this.send({ ...requestOf('release', lock, this.name), isEarly });
   }
 
   private send(request: Request, inTransitMs = 0): Heard {

@@ -41,6 +41,7 @@ function anOp(epoch: number): fc.Arbitrary<SlotOp> {
       waitMs: fc.constantFrom(0, 0, 0, 300),
       lockDelayMs: fc.constantFrom(0, 0, 0, 200),
       isSentOnce: fc.boolean(),
+      isEarly: fc.boolean(),
       flags: fc.subarray(['full', 'madeToken', 'events', 'forwarded'] as const),
       specialFlags: rarely<readonly ('keyed' | 'cached' | 'resumed')[]>(
         [],
@@ -169,6 +170,7 @@ function observeFastPath({ worker }: RigWorker, decided: Map<string, number> | u
     if (op.waitMs > 0) cases.push('waitMs');
     if (op.lockDelayMs > 0) cases.push('lockDelayMs');
     if (op.flags & KindFlag.sentOnce.bit) cases.push('sentOnce');
+    if (op.isEarly) cases.push('early');
     for (const one of cases) decided!.set(one, (decided!.get(one) ?? 0) + 1);
     return true;
   };
@@ -263,7 +265,7 @@ describe('the fast path gives the same results as the general path', () => {
     });
     for (const kind of ['acquire', 'renew', 'release', 'get', 'verify'])
       expect(decided.get(kind), `${kind} on the fast path`).toBeGreaterThanOrEqual(5);
-    for (const option of ['shared', 'semaphore', 'waitMs', 'lockDelayMs', 'sentOnce'])
+    for (const option of ['shared', 'semaphore', 'waitMs', 'lockDelayMs', 'sentOnce', 'early'])
       expect(decided.get(option), `${option} on the fast path`).toBeGreaterThan(0);
     for (const kind of setup.hasSessions ? ['acquire', 'release'] : [])
       expect(decided.get(`${kind} in a session`), `${kind} in a session`).toBeGreaterThan(20);

@@ -9,9 +9,11 @@
  */
 import { codeOfWire, type ErrorCode } from '../../../platform/errors.ts';
 import { LIMITS } from '../../../platform/limits.ts';
-import { addRestore } from '../../../protocol/binary/trailers.ts';
+import { addPingTrailer } from '../../../protocol/binary/trailers.ts';
 import { Kind, Op, OpFlag, PING } from '../../../platform/op.ts';
 import {
+  CONFIRMED_STATUS,
+  Event,
   OpResponse,
   RESPONSE_CODE_AT,
   RESPONSE_ID_AT,
@@ -33,6 +35,7 @@ import type { Coordinator } from '../../multi-step/coordination.ts';
 import { coordinatorOf } from '../../multi-step/coordinators.ts';
 import type { WorkFlow } from '../../admission/overload/flows.ts';
 import { bytesOf, type Payload } from '../listeners/listener.ts';
+import type { ConfirmingSocket } from './held-confirmations.ts';
 import { HeldFrames } from './held-frames.ts';
 import { OpenSpans } from './open-spans.ts';
 import { QueuedWaits } from './silent-waiters.ts';
@@ -60,7 +63,7 @@ function viewable(frame: Uint8Array): Uint8Array {
   return smallFrame;
 }
 
-export class BinarySocket implements Connection, BinaryRequestHost {
+export class BinarySocket implements Connection, BinaryRequestHost, ConfirmingSocket {
   private readonly context: SocketContext;
   private readonly writer: SocketWriter;
   private readonly arrival: Arrival;
@@ -88,6 +91,8 @@ export class BinarySocket implements Connection, BinaryRequestHost {
   private markedAt = 0;
   /** Responses that wait for the next flush. */
   private readonly own = new ResponseBytes(new ArrayBuffer(64));
+  /** So many bytes at the start of `own` only confirm early releases. They alone are no reason to flush. */
+  private heldBytes = 0;
   private flushing = false;
   /** undefined if tracing is off. */
   private readonly spans: OpenSpans | undefined;
@@ -170,13 +175,28 @@ export class BinarySocket implements Connection, BinaryRequestHost {
   responses(source: ResponseBytes, at: number, end: number): void {
     const { view } = source;
     let count = 0;
+    let released = 0;
+    let isAwaited = false;
     for (let next = at; next < end; next += view.getUint32(next, true)) {
+      const status = view.getUint16(next + RESPONSE_STATUS_AT, true);
       // Events are not responses to a request.
-      if (view.getUint16(next + RESPONSE_STATUS_AT, true) >= FINAL_STATUS_MIN) count++;
+      if (status >= FINAL_STATUS_MIN) count++;
+      else if (status === Event.released) released++;
+      if (status === CONFIRMED_STATUS) view.setUint16(next + RESPONSE_STATUS_AT, 204, true);
+      else isAwaited = true;
     }
     this.countResponded(count);
-    if (this.open === 0 && this.own.length === 0) this.send(source, at, end);
+    const { length } = this.own;
+    if (!isAwaited && length === this.heldBytes && length + end - at < LARGE_BYTES)
+      this.hold(source, at, end);
+    else if (this.open === released && length === 0) this.send(source, at, end);
     else this.pass(source, at, end);
+  }
+
+  private hold(source: ResponseBytes, at: number, end: number): void {
+    if (this.heldBytes === 0) this.context.confirmations.add(this);
+    this.own.append(source, at, end);
+    this.heldBytes = this.own.length;
   }
 
   /** Sends the responses in [at, end) as one frame, and logs server errors. */
@@ -220,7 +240,14 @@ export class BinarySocket implements Connection, BinaryRequestHost {
 
   flush(): void {
     this.flushing = false;
+    if (this.own.length > this.heldBytes) this.sendHeld();
+  }
+
+  /** Sends all of `own`. */
+  sendHeld(): void {
     if (this.own.length === 0) return;
+    if (this.heldBytes > 0) this.context.confirmations.delete(this);
+    this.heldBytes = 0;
     this.send(this.own, 0, this.own.length);
     this.own.reset();
   }
@@ -249,7 +276,7 @@ export class BinarySocket implements Connection, BinaryRequestHost {
   }
 
   shutDown(): void {
-    this.flush();
+    this.sendHeld();
     this.writer.end(1012, 'this process is shutting down');
   }
 
@@ -301,9 +328,7 @@ export class BinarySocket implements Connection, BinaryRequestHost {
   /** Sends responses by the end of the turn. They already have the client's ids. */
   pass(source: ResponseBytes, at: number, end: number): void {
     if (end - at >= LARGE_BYTES) {
-      const { flushing } = this;
-      this.flush();
-      this.flushing = flushing;
+      this.sendHeld();
       this.send(source, at, end);
       return;
     }
@@ -442,7 +467,7 @@ export class BinarySocket implements Connection, BinaryRequestHost {
       response.queueLength = this.context.load();
     }
     const start = writeResponse(this.own, response);
-    if (this.namesCluster) addRestore(this.own, start, this.context.restore());
+    if (this.namesCluster) addPingTrailer(this.own, start, this.context.restore());
   }
 
   private flushLater(): void {

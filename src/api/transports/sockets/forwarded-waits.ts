@@ -41,7 +41,7 @@ export class ForwardedWaits {
 
   /** Called for each response or event that is sent. True when it is the first response to its request. */
   isFirstResponse(id: number, status: number): boolean {
-    // An event about a claim: its id is not the id of a forward.
+    // An event about a claim, whose id is not that of a forward, or about an early release, which stays open.
     if (status > Event.changed && status < FINAL_STATUS_MIN) return false;
     const isFinal = status >= FINAL_STATUS_MIN;
     const state = isFinal ? this.responded.delete(id) : this.responded.get(id);

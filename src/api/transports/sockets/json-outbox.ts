@@ -3,11 +3,14 @@
  * the requests of an array share a frame; every other message gets its own.
  *
  *   add ──► waits as a string ──┐
- *   begin ──────────────────────┴─► bytes in the buffer of all sockets ──flush──► sent
+ *   begin ──────────────────────┼─► bytes in the buffer of all sockets ──flush──► sent
+ *   hold ──► until any other ───┘
  *
  * The shared buffer holds the bytes of one socket at a time. They are sent before another socket writes.
  */
 import { TextWriter, UTF8_BYTES_MAX } from '../../../platform/text-writer.ts';
+import { FREQUENT_BYTES_MAX, type KeptRequest } from '../../../protocol/json/kept-request.ts';
+import type { ConfirmingSocket, HeldConfirmations } from './held-confirmations.ts';
 import type { SocketWriter } from './socket-writer.ts';
 
 /** Holds about 2,000 responses to acquires. */
@@ -59,12 +62,20 @@ class Frames {
 
 const frames = new Frames();
 
-export class JsonOutbox {
+export class JsonOutbox implements ConfirmingSocket {
   private readonly writer: SocketWriter;
+  private readonly confirmations: HeldConfirmations;
+  /** Early releases whose 204 goes before the next other message. `confirmations` lists this outbox while there are any. */
+  private readonly held: KeptRequest[] = [];
   private waiting: { readonly text: string; readonly inArray: boolean }[] = [];
 
-  constructor(writer: SocketWriter) {
+  constructor(writer: SocketWriter, confirmations: HeldConfirmations) {
     this.writer = writer;
+    this.confirmations = confirmations;
+  }
+
+  hold(release: KeptRequest): void {
+    if (this.held.push(release) === 1) this.confirmations.add(this);
   }
 
   add(text: string, inArray: boolean): void {
@@ -73,6 +84,7 @@ export class JsonOutbox {
 
   /** Adds a message of at most `bytes`, which the caller writes at once. */
   begin(bytes: number, inArray: boolean): TextWriter {
+    this.writeHeld();
     this.writeWaiting();
     return frames.begin(this.writer, bytes, inArray);
   }
@@ -82,9 +94,24 @@ export class JsonOutbox {
     frames.send();
   }
 
+  sendHeld(): void {
+    this.writeHeld();
+    this.flush();
+  }
+
+  private writeHeld(): void {
+    const { held } = this;
+    if (held.length === 0) return;
+    this.confirmations.delete(this);
+    for (const release of held)
+      release.writeConfirmed(frames.begin(this.writer, FREQUENT_BYTES_MAX, release.inArray));
+    held.length = 0;
+  }
+
   private writeWaiting(): void {
     const { waiting } = this;
     if (waiting.length === 0) return;
+    this.writeHeld();
     this.waiting = [];
     for (const { text, inArray } of waiting)
       frames.begin(this.writer, UTF8_BYTES_MAX * text.length, inArray).text(text);

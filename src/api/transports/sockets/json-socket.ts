@@ -5,13 +5,15 @@
  *                       shutdown (1012)
  *
  * The response to a request that was sent alone gets its own frame. The responses to an array of requests are
- * sent in arrays, grouped in any way. Each event has its own frame. A frame that cannot be parsed gets an
- * error with the id null, and the socket stays open.
+ * sent in arrays, grouped in any way. So is the event `released`; every other event has its own frame. A
+ * frame that cannot be parsed gets an error with the id null, and the socket stays open.
  */
 import { CODES, type ErrorCode, type Problem } from '../../../platform/errors.ts';
 import { LIMITS } from '../../../platform/limits.ts';
 import { Kind, Op, OpFlag } from '../../../platform/op.ts';
 import {
+  CONFIRMED_STATUS,
+  Event,
   OpResponse,
   type ResponseBytes,
   FINAL_STATUS_MIN,
@@ -104,7 +106,7 @@ export class JsonSocket implements Connection, RequestHost {
   ) {
     this.context = context;
     this.writer = writer;
-    this.outbox = new JsonOutbox(writer);
+    this.outbox = new JsonOutbox(writer, context.confirmations);
     this.arrival = new Arrival(identity, flow, 'afterGate');
     this.address = address;
     this.requestId = requestId;
@@ -142,6 +144,11 @@ export class JsonSocket implements Connection, RequestHost {
     this.flushing = true;
     for (let at = from; at < end;) {
       at = readResponse(source, at, response);
+      if (response.status === Event.released) {
+        const release = this.requests.find(response.id);
+        release?.writeReleased(this.outbox.begin(FREQUENT_BYTES_MAX, release.inArray));
+        continue;
+      }
       if (response.status < FINAL_STATUS_MIN) {
         const push = renderPush(response);
         if (push !== '') this.outbox.add(push, false);
@@ -158,6 +165,10 @@ export class JsonSocket implements Connection, RequestHost {
   /** Renders the response that was read last. */
   private pass(source: ResponseBytes, open: KeptRequest): void {
     const { clientId, inArray } = open;
+    if (response.status === CONFIRMED_STATUS) {
+      this.spans?.end(clientId, 204);
+      return this.outbox.hold(open);
+    }
     if (!open.isFrequent(response))
       return this.respond(
         clientId,
@@ -200,7 +211,7 @@ export class JsonSocket implements Connection, RequestHost {
     this.untracked.trackAll();
     for (const { id } of this.requests.all()) this.reject(id, 'outcome_unknown');
     this.listings?.close();
-    this.flush();
+    this.outbox.sendHeld();
     this.writer.end(1012, 'this process is shutting down');
   }
 
@@ -393,7 +404,7 @@ export class JsonSocket implements Connection, RequestHost {
     }
     const { clusterId, restore, storage, load, region } = this.context;
     let members = this.namesCluster
-      ? `"cluster":"${clusterId}","storage":"${storage()}","restore":${restore()}`
+      ? `"cluster":"${clusterId}","storage":"${storage()}","restore":${restore()},"earlyRelease":true`
       : '';
     if (this.canMove) members += `,"load":${load()}${region ? `,"region":"${region}"` : ''}`;
     this.respond(clientId, 200, members, inArray);

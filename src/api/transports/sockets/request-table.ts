@@ -47,6 +47,12 @@ export class RequestTable {
     return request;
   }
 
+  /** By internal id. */
+  find(id: number): KeptRequest | undefined {
+    const request = this.byId[id & (this.byId.length - 1)];
+    return request?.id === id ? request : undefined;
+  }
+
   /** Returns the request that had this id. */
   remove(id: number): KeptRequest | undefined {
     const at = id & (this.byId.length - 1);

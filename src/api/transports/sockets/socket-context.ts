@@ -6,6 +6,7 @@ import type { ClusterStorage } from '../../../protocol/subprotocols.ts';
 import type { Connections } from '../../connections/connections.ts';
 import type { Coordinators } from '../../multi-step/coordinators.ts';
 import type { Failures } from '../failures.ts';
+import type { HeldConfirmations } from './held-confirmations.ts';
 import type { FrameContext } from './held-frames.ts';
 import type { SilentWaiters } from './silent-waiters.ts';
 
@@ -17,6 +18,7 @@ export interface SocketContext extends FrameContext {
   /** The number of client sockets besides the one that asks. */
   readonly load: () => number;
   readonly silentWaiters: SilentWaiters;
+  readonly confirmations: HeldConfirmations;
   readonly connections: Connections;
   readonly routing: Routing;
   readonly requestTimeoutMs: number;

@@ -15,6 +15,7 @@
  * (worker/ops/responses/decide.ts, lock/machine.ts) decides it. So no rule exists only here:
  * test/worker/ops/fast-path.compute.test.ts checks that both paths produce the same bytes.
  */
+import { mayEndEarly } from '../../../lock/early-release.ts';
 import { heldSince } from '../../../lock/held-time.ts';
 import {
   PlainEvent,
@@ -51,6 +52,7 @@ import {
 } from '../../channel/op-record.ts';
 import type { WorkerWith } from '../../shard/dependencies.ts';
 import type { OwnedSlot } from '../../term/owned-slot.ts';
+import type { EarlyResponses } from '../responses/early-responses.ts';
 import type { NotificationWriter } from '../responses/notification-writer.ts';
 import { ResponseFlag, type Round } from '../responses/round.ts';
 import type { ServedSlots } from '../slots/served-slots.ts';
@@ -110,6 +112,7 @@ export class FastPath {
   private readonly summaries: DataView;
   private readonly notifications: NotificationWriter;
   private readonly rounds: Rounds;
+  private readonly early: EarlyResponses;
   private readonly requestTimeoutMs: number;
   private readonly op = new Op();
   private readonly event = new PlainEvent();
@@ -123,12 +126,13 @@ export class FastPath {
   private roundNumber = 0;
   private now = 0;
 
-  constructor(host: FastPathHost, notifications: NotificationWriter, rounds: Rounds) {
+  constructor(host: FastPathHost, notifications: NotificationWriter, rounds: Rounds, early: EarlyResponses) {
     this.host = host;
     this.served = host.served;
     this.summaries = host.served.summaries;
     this.notifications = notifications;
     this.rounds = rounds;
+    this.early = early;
     this.requestTimeoutMs = host.requestTimeoutMs;
     this.round = notifications.round;
   }
@@ -297,6 +301,7 @@ export class FastPath {
   private release(record: number, slot: number, arena: Arena, table: number, at: number): boolean {
     const { view, now, round, usage } = this;
     if (!isHolder(view, record, arena, at)) return this.decline(Reason.not_held);
+    const isEarly = view.getFloat64(record + ARGUMENT, true) !== 0 && mayEndEarly(arena, at);
     this.notifications.counters.recordHold(heldSince(arena.grantedAt(at), now));
     this.saveRow(slot, arena, at);
     writeReleased(round.effects, slot, this.nextNumber(slot), arena, at);
@@ -315,13 +320,11 @@ export class FastPath {
     }
     if (arena.flags(at) & RowFlag.bound) unbindRow(arena, stubAt(arena, at), arena.base + at);
     this.countRows(slot, -1, -removeRow(arena, table, at, hash));
-    this.addResponse(
-      record,
-      slot,
-      0,
-      HAS_EFFECT,
-      writeNoContent(round.responses, view.getInt32(record + ID, true)),
-    );
+    const id = view.getInt32(record + ID, true);
+    if (isEarly && this.early.areOn) {
+      const connection = view.getInt32(record + CONNECTION, true);
+      this.early.add(round, connection, id, slot, view.getFloat64(record + RECEIVED_AT, true));
+    } else this.addResponse(record, slot, 0, HAS_EFFECT, writeNoContent(round.responses, id));
     return true;
   }
 

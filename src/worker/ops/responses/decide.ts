@@ -27,6 +27,7 @@ import type { Activity } from '../activity/activity.ts';
 import { renderFirings } from './job-pages.ts';
 import { describeClaim, describeDelay, describeHolder, describeClaimEntry, writeLock } from './describe.ts';
 import { describeWaiting } from './describe-claims.ts';
+import type { EarlyResponses } from './early-responses.ts';
 import type { NotificationWriter } from './notification-writer.ts';
 import { ResponseFlag, type Round } from './round.ts';
 import { recipientOf } from './watches.ts';
@@ -64,7 +65,13 @@ let timeAt = 0;
 export type Decided = 'changed' | 'unchanged' | 'slot_full';
 
 /** Decides `op` on its slot, and adds its effects and responses to `notifications.round`. */
-export function decide(slot: Slot, op: Op, now: number, notifications: NotificationWriter): Decided {
+export function decide(
+  slot: Slot,
+  op: Op,
+  now: number,
+  notifications: NotificationWriter,
+  early: EarlyResponses,
+): Decided {
   if (op.kind === Kind.watch) {
     notifications.watches.add(slot, op);
     return 'unchanged';
@@ -75,6 +82,7 @@ export function decide(slot: Slot, op: Op, now: number, notifications: Notificat
     return 'unchanged';
   }
   const { round } = notifications;
+  const responsesBefore = round.count;
   notifications.now = now;
   round.effects.begins(op);
   apply(slot, op, now, round.effects, outcome, notifications);
@@ -99,6 +107,11 @@ export function decide(slot: Slot, op: Op, now: number, notifications: Notificat
     flags = describeRejection(slot, op);
     if (outcome.code === CODES.lock_held.wire) notifications.rejectedRequests?.see(op);
   } else flags = describe(slot, op, notifications);
+  // A release that grants a waiter is committed at once, and a hot lock has no CPU time to spare for a second response.
+  if (outcome.isEarly && round.count === responsesBefore && early.areOn) {
+    early.add(round, op.connection, op.id, op.slot, op.receivedAt);
+    return decidedOf(outcome);
+  }
   const start = writeResponse(round.responses, response);
   if (op.kind === Kind.stubRenew && outcome.code === 0 && op.has(KindFlag.wantsForced))
     addForced(round.responses, start, slot.losses?.forcedOf(outcome.row, now) ?? []);

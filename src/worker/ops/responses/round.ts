@@ -108,6 +108,8 @@ export class Round {
   count = 0;
   /** Number of responses that have not been sent. */
   waiting = 0;
+  /** How many of the `count` responses confirm an early release. Nobody waits for those. */
+  earlyReleases = 0;
   /** Its round trip has succeeded, so its responses may be sent as decided. */
   isConfirmed = false;
 
@@ -223,6 +225,7 @@ export class Round {
     this.responses.reset();
     this.count = 0;
     this.waiting = 0;
+    this.earlyReleases = 0;
     this.isConfirmed = false;
   }
 

@@ -1,8 +1,10 @@
 /** Several JSON sockets that write to one buffer. */
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
+import { HeldConfirmations } from '../../../../src/api/transports/sockets/held-confirmations.ts';
 import { JsonOutbox } from '../../../../src/api/transports/sockets/json-outbox.ts';
 import type { SocketWriter } from '../../../../src/api/transports/sockets/socket-writer.ts';
+import { systemClock } from '../../../../src/platform/clock.ts';
 
 interface Message {
   readonly value: string;
@@ -21,7 +23,8 @@ function socket(): { outbox: JsonOutbox; received: Message[]; frames: () => numb
     },
     together: (sends) => sends(),
   };
-  return { outbox: new JsonOutbox(writer as SocketWriter), received, frames: () => frames };
+  const outbox = new JsonOutbox(writer as SocketWriter, new HeldConfirmations(systemClock));
+  return { outbox, received, frames: () => frames };
 }
 
 test('each socket gets its own messages, in order, however they are added', async () => {

@@ -12,6 +12,7 @@ import { type HttpContext, OneRequest, submitOne } from '../../../../src/api/tra
 import { SendResult, type WebSocket } from '../../../../src/api/transports/listeners/listener.ts';
 import { BinarySocket } from '../../../../src/api/transports/sockets/binary-socket.ts';
 import { JsonSocket } from '../../../../src/api/transports/sockets/json-socket.ts';
+import { HeldConfirmations } from '../../../../src/api/transports/sockets/held-confirmations.ts';
 import { SilentWaiters } from '../../../../src/api/transports/sockets/silent-waiters.ts';
 import type { SocketContext } from '../../../../src/api/transports/sockets/socket-context.ts';
 import { Backlog, SocketWriter } from '../../../../src/api/transports/sockets/socket-writer.ts';
@@ -64,6 +65,7 @@ export class Entrance {
       },
       shedReport: overload.report,
       silentWaiters: new SilentWaiters(log),
+      confirmations: new HeldConfirmations(clock),
       keyedTokens: new KeyedTokens(new Uint8Array(32)),
       failures: new Failures(log),
     };
