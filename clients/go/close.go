@@ -30,8 +30,9 @@ func LeaveLocks() CloseOption {
 }
 
 // Close fails open calls with [ErrClosed], and cancels the contexts of all locks and sessions. A lock is
-// in use if its holder has ever called Context, Err or Remaining. Close waits up to 2 s for such holders
-// to release. It then releases the locks that are not in use, and returns within about half a second.
+// in use if its holder has ever called Context, Err or Remaining, or if it was granted after Close was
+// called. Close waits up to 2 s for such holders to release. It then releases the locks that are not in
+// use, and returns within about half a second.
 //
 // All that begins when the last running firing of [Client.Once] has ended. Until then, Close only ends
 // elections, leaderships and other calls of Once. If the 2 s end first, it returns, and the client finishes
@@ -185,6 +186,17 @@ func (c *Client) linger(sessions map[*Lock]bool) {
 	})
 	c.conn.mu.Unlock()
 	c.conn.close()
+}
+
+// spareIfClosing counts all locks of a group as in use if its last one has come during a close.
+func (c *Client) spareIfClosing(locks []*Lock) {
+	c.conn.mu.Lock()
+	defer c.conn.mu.Unlock()
+	if c.finishClosing != nil {
+		for _, lock := range locks {
+			lock.isInUse.Store(true)
+		}
+	}
 }
 
 // isNeeded reports whether work may still rely on the lock. It needs the mutex.

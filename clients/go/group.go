@@ -53,6 +53,9 @@ func (c *Client) acquireGroup(ctx context.Context, names, sorted []string, p par
 	} else {
 		err = g.atOnce(ctx)
 	}
+	if err == nil {
+		c.spareIfClosing(g.locks)
+	}
 	// One lock may have been lost during the wait for another.
 	byName := make(map[string]*Lock, len(names))
 	for i := 0; err == nil && i < len(names); i++ {

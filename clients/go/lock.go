@@ -24,7 +24,7 @@ type Lock struct {
 	isFiring     bool
 	isLeadership bool
 	wasSentOnce  bool        // no copy of the acquire can still arrive
-	isInUse      atomic.Bool // the holder has checked for a loss, so Close does not release it
+	isInUse      atomic.Bool // checked for a loss, or granted during a close, so Close does not release it
 	// The context of the call of Once. It is nil for other locks, and once the call has ended uncancelled.
 	callersContext atomic.Pointer[context.Context]
 

@@ -65,6 +65,25 @@ describe.each(Object.entries(TRANSPORTS))('over %s', (_, transport) => {
     expect(isClosed).toBe(true);
   });
 
+  test('a lock and a session that are granted during a close are renewed until their holders end them', async () => {
+    const stage = new Stage({ transport });
+    const { holdfast, service, world } = stage;
+    const firing = holdfast.once('job', 'monday', {}, () => world.pause(5_000));
+    void holdfast.acquire('older');
+    await stage.pass(1_000);
+    await settled(world, holdfast.close());
+    const lock = await stage.acquire(TTL_MS);
+    const session = await settled(world, holdfast.session({ ttlMs: TTL_MS }));
+    const hasEndedSession = (): boolean => stage.requests.some(({ op }) => op === Kind.sessionEnd);
+    await settled(world, firing);
+    await stage.pass(3 * TTL_MS);
+    expect([service.heldLocks().map(({ name }) => name), hasEndedSession()]).toEqual([['lock'], false]);
+    await stage.errorOf(lock.release());
+    await stage.errorOf(session.end());
+    await stage.pass(1_000);
+    expect([service.heldLocks(), hasEndedSession(), stage.machine.openHandles]).toEqual([[], true, 0]);
+  });
+
   test.each(['client', 'session'])(
     "a %s's leadership is renewed while a firing outlasts close",
     async (of) => {

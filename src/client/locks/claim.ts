@@ -61,7 +61,9 @@ export abstract class Claim implements Kept {
     this.keeper = keeper;
     this.name = name;
     this.token = token;
-    this.isInUse = this.isFiring = params.firing !== '';
+    this.isFiring = params.firing !== '';
+    // A claim that is granted during a close may get no grace period at all.
+    this.isInUse = this.isFiring || keeper.closing !== undefined;
     this.isLeadership = params.standby;
     this.#releaseParams = this.isFiring ? FAILED : PLAIN_PARAMS;
     this.serial = keeper.add(this);

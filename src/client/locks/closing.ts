@@ -25,7 +25,8 @@ export interface CloseOptions {
   /**
    * How long `close` waits for firings to finish, and then for other holders to stop their work and release:
    * 0–86,400,000 ms for both. By default it waits 2,000 ms, and only for locks that are in use: those inside `using` or
-   * `once`, and those whose holder has ever checked for a loss. With `release: false` the default is 0.
+   * `once`, those whose holder has ever checked for a loss, and those granted after `close` was called. With
+   * `release: false` the default is 0.
    */
   readonly graceMs?: number | undefined;
 }
@@ -36,7 +37,7 @@ export interface Closable {
   readonly token: string;
   /** What keeps it alive: its session, or itself. `trustedTtlMs` is limited by the TTLs of late renewals. */
   readonly renewer: Closable & Readonly<{ renewOp: number; renewsItself: boolean; trustedTtlMs: number }>;
-  /** Whether work runs under the lock in `using`, or its holder has ever checked for a loss. */
+  /** Whether it was granted during the close, work runs under it in `using`, or its holder has checked for a loss. */
   readonly isInUse: boolean;
   readonly isFiring: boolean;
   readonly isLeadership: boolean;

@@ -8,7 +8,7 @@ import { pause, startHoldfast } from '../../../harness/servers/holdfast.ts';
 import { holdfast } from '../../cli/command.ts';
 import { useFolder } from '../../folder.ts';
 import { type Client, Driver } from '../driver.ts';
-import { EVENTUALLY, scenario, stage, tapped, untilFree, untilQueued, WAIT } from '../stage.ts';
+import { EVENTUALLY, namesBelow, scenario, stage, tapped, untilFree, untilQueued, WAIT } from '../stage.ts';
 
 const HOUR_MS = 3_600_000;
 const PATIENTLY = { graceMs: HOUR_MS };
@@ -186,8 +186,8 @@ scenario('once: a close begins when the last firing has ended', async ({ client,
 scenario('once: a client finishes closing after work that outlasts the close', async ({ client, name }) => {
   const firing = await client.once(name, 'monday');
   await firing.started();
-  await client.close({ graceMs: 0 });
   const [used] = [await client.acquire(`${name}/used`), await client.acquire(`${name}/unused`)];
+  await client.close({ graceMs: 0 });
   await used.assertHeld();
   await firing.fail();
   expect(await used.lost()).toBe('closed');
@@ -196,6 +196,38 @@ scenario('once: a client finishes closing after work that outlasts the close', a
   expect((await stage.witness.get(`${name}/used`)).held).toBe(true);
   await expect(used.release()).rejects.toMatchObject({ code: 'lock_lost', reason: 'closed' });
   await untilFree(`${name}/used`);
+});
+
+scenario('once: what is granted during a close is in use, although nobody checks it', async (scene) => {
+  const { client, witness, name } = scene;
+  const [unused, single, inOldSession, inNewSession, ...inGroup] = namesBelow(name, 6);
+  const firing = await client.once(name, 'monday');
+  await firing.started();
+  const oldSession = await client.session();
+  const blocker = await witness.acquire(inGroup[1]);
+  const group = client.acquireAll(inGroup, WAIT);
+  await untilQueued(blocker.name, 1);
+  await client.acquire(unused);
+
+  await client.close({ graceMs: 0 });
+  await blocker.release();
+  const newSession = await client.session();
+  const locks = [
+    await group,
+    await client.acquire(single),
+    await oldSession.acquire(inOldSession),
+    await newSession.acquire(inNewSession),
+  ];
+  await firing.finish();
+  await untilFree(unused);
+  // A wrong release would be sent together with the right one, but may be decided a moment later.
+  await pause(200);
+
+  const names = [...inGroup, single, inOldSession, inNewSession];
+  for (const one of names) expect(await witness.get(one)).toMatchObject({ name: one, held: true });
+  for (const held of [...locks, newSession])
+    await expect(held.release()).rejects.toMatchObject({ code: 'lock_lost', reason: 'closed' });
+  for (const one of names) await untilFree(one);
 });
 
 // The second rule: work that was told to stop has failed, whatever it returns.

@@ -65,6 +65,8 @@ class Claim:
     is_scoped = False
     # Whether the holder has checked for a loss, and so may react to one.
     is_observed = False
+    # Whether it was granted during a close. It may get no grace period at all, so it counts as in use.
+    is_late = False
     # Whether the holder is done with the claim, even if it was lost before.
     is_left = False
     # A closed client goes on renewing a claim until its holder has stopped.
@@ -208,7 +210,8 @@ class Claim:
             group.ended(self)
 
     def is_in_use(self) -> bool:
-        return self.is_observed or self.entry is not None or bool(self.group and self.group.is_observed)
+        is_observed = self.is_observed or bool(self.group and self.group.is_observed)
+        return is_observed or self.is_late or self.entry is not None
 
     def is_unwanted(self) -> bool:
         if self.is_left or (self.entry is not None and self.entry.is_over()):
@@ -225,6 +228,7 @@ class Claim:
 
     def start(self) -> None:
         """Starts renewing."""
+        self.is_late = self.keeper.is_closing
         self.keeper.held[self.token] = self
         if self.entry is not None:
             self.keeper.polled.add(self)

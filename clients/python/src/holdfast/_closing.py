@@ -54,6 +54,7 @@ class Closing:
         if self._steps is None:
             self._give_up_at = now() + ((limits.GRACE if release else 0.0) if grace is None else grace)
             self._waits_for_firings = release
+            self._keeper.is_closing = True
             self._steps = asyncio.create_task(self._close(release, awaits_all=grace is not None))
             self._end_elections()
         firings = self._keeper.firings

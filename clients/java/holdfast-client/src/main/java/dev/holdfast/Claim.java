@@ -42,6 +42,9 @@ final class Claim {
   /** Whether a re-entrant lock holds the claim, and is sure to release it. */
   volatile boolean isInBlock;
 
+  /** Whether it was granted during a close. It may get no grace period, so it counts as in use. */
+  volatile boolean isLate;
+
   /** Null unless the client has an observer. */
   volatile Report.Hold hold;
 
@@ -77,6 +80,7 @@ final class Claim {
     this.renewals = new Renewals(keeper, this, renewUntil);
     this.expiry = keeper.expiries.entry(() -> lose("expired"));
     this.acquirer = acquirer;
+    this.isLate = keeper.isClosing;
     this.locks = grant.name.isEmpty() ? new SessionLocks(connection) : null;
   }
 
@@ -162,6 +166,7 @@ final class Claim {
     return isInBlock
         || grant.isFiring
         || isObserved
+        || isLate
         || (!acquirer.equals(closer) && acquirer.isAlive())
         || (session != null && session.isInUse(closer));
   }

@@ -59,6 +59,10 @@ final class GroupAcquiring {
       acquireAll();
       List<Claim> claims =
           names.stream().map(name -> held.get(Collections.binarySearch(sorted, name))).toList();
+      // A group is granted with its last lock, so a close must also spare those that came earlier.
+      if (keeper.isClosing) {
+        claims.forEach(claim -> claim.isLate = true);
+      }
       // One lock may have been lost during the wait for another.
       Held.throwIfEnded(claims);
       return new LockGroup(claims);

@@ -169,7 +169,8 @@ public final class Holdfast implements AutoCloseable {
   /**
    * Like {@link #close(Duration)} with two seconds, but waits only for locks that seem to be in
    * use: a re-entrant lock holds it, the holder has checked for a loss, or the lock was acquired by
-   * another thread that is alive. The leases of {@link Lease#expectRelease} get five seconds.
+   * another thread that is alive, or after this call began. The leases of {@link
+   * Lease#expectRelease} get five seconds.
    */
   @Override
   public void close() {

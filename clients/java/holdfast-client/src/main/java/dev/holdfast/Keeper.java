@@ -37,6 +37,9 @@ final class Keeper implements Connection.Listener {
   /** Whether {@link Claim#drop} was called since the last tick. */
   volatile boolean hasDropped;
 
+  /** True from the first call of {@link #close} on, also while firings keep the client open. */
+  volatile boolean isClosing;
+
   /** The claims that are renewed, by token. */
   private final Map<String, Claim> claims = new LinkedHashMap<>();
 
@@ -189,6 +192,7 @@ final class Keeper implements Connection.Listener {
 
   /** Runs on the caller's thread. A second close waits for the first. */
   void close(boolean release, long graceMs, long leaseGraceMs, Predicate<Claim> isAwaited) {
+    isClosing = true;
     Thread closer = Thread.currentThread();
     long graceUntil = EventLoop.now() + graceMs;
     long leasesUntil = EventLoop.now() + leaseGraceMs;
@@ -206,7 +210,7 @@ final class Keeper implements Connection.Listener {
           } else if (closingStep == null) {
             Runnable last =
                 () -> {
-                  // A closer that has returned may have acquired locks since, and be using them.
+                  // A closer that has returned may have gone back to work under its locks.
                   Thread waiting = closers.isEmpty() ? null : closers.firstEntry().getValue();
                   endClaims(release, waiting);
                   awaitLeases(waiting, leasesUntil);
