@@ -102,7 +102,10 @@ export class LockLostError extends HoldfastError {
   /** The name of the lock; empty for a session. */
   readonly lock: string;
   readonly reason: LossReason;
-  /** True if the work of `using` or `once` has returned. Its effects may stand, so check before you retry. */
+  /**
+   * True if the work of `using`, `once` or a block has returned. Its effects may stand, so check before you retry.
+   * Inside a `SuppressedError` it means nothing: use `lossOf`.
+   */
   readonly workReturned: boolean;
   /** What that work has returned. Logging the error does not show it. */
   declare readonly value: unknown;
@@ -133,6 +136,23 @@ brand(LockHeldError, 'LockHeldError');
 brand(WaitTimeoutError, 'WaitTimeoutError');
 brand(LockLostError, 'LockLostError');
 brand(UnavailableError, 'UnavailableError');
+
+/**
+ * Returns the loss of a lock that an error reports, or undefined.
+ *
+ * If an `await using` block throws after its lock was lost, the caller gets a `SuppressedError` with both errors.
+ * The loss in that never has `workReturned`, and its `cause` is what the block has thrown.
+ */
+export function lossOf(error: unknown): LockLostError | undefined {
+  if (error instanceof LockLostError) return error;
+  // Compilers bring their own class where the runtime has none, so only the name is reliable.
+  const { name, error: ofDisposal, suppressed } = Object(error) as Record<string, unknown>;
+  const loss = name === 'SuppressedError' ? (lossOf(ofDisposal) ?? lossOf(suppressed)) : undefined;
+  if (!loss) return undefined;
+  // The block has thrown the loss itself, as `fetch` does, whose cause says why renewals failed.
+  if (suppressed instanceof LockLostError && !suppressed.workReturned) return suppressed;
+  return new LockLostError(loss.lock, loss.reason, { cause: suppressed });
+}
 
 /** Converts a response with an error code to an error. */
 export function errorOf(response: OpResponse, name: string): HoldfastError {

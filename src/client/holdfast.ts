@@ -6,7 +6,7 @@ import { callOnce } from './locks/single-call.ts';
 import { PLAIN_PARAMS } from './transport/call.ts';
 import * as Op from './protocol/ops.ts';
 import { badRequest, quote } from './errors.ts';
-import { adopt, renewByToken } from './locks/by-token.ts';
+import { adopt, releaseByToken, renewByToken } from './locks/by-token.ts';
 import type { CloseOptions } from './locks/closing.ts';
 import { SessionClaim } from './locks/session-claim.ts';
 import { systemHost } from './host.ts';
@@ -331,7 +331,7 @@ export class Holdfast extends Locks implements AsyncDisposable {
 
   /** Releases a claim by its token. Rejects with the code `not_held` if the token does not hold the lock. */
   async release(name: string, lockToken: string): Promise<void> {
-    return callOnce(this.#keeper, { op: Op.release, name, token: tokenOf(lockToken) }, () => {});
+    return releaseByToken(this.#keeper, name, tokenOf(lockToken));
   }
 
   /** Ends claims regardless of who holds them; for administrators. Returns how many claims were ended. */

@@ -32,6 +32,7 @@ export {
   HoldfastError,
   LockHeldError,
   LockLostError,
+  lossOf,
   type LossReason,
   UnavailableError,
   WaitTimeoutError,

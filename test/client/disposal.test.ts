@@ -1,6 +1,6 @@
 /** What the end of an `await using` block reports. */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { type Holdfast, LockLostError } from '../../src/client/index.ts';
+import { type Holdfast, LockLostError, lossOf } from '../../src/client/index.ts';
 import { FakeService } from '../../src/client/testing/fake-service.ts';
 
 let service: FakeService;
@@ -32,6 +32,7 @@ describe.each([
     });
     expect(error).toBeInstanceOf(LockLostError);
     expect(error).toMatchObject({ workReturned: true });
+    expect(lossOf(error)).toBe(error);
     expect(await holdfast.get('b')).toMatchObject({ held: false });
   });
 
@@ -65,6 +66,20 @@ describe.each([
       error: { code: 'lock_lost' },
       suppressed: failure,
     });
+    expect(lossOf(error)).toMatchObject({ code: 'lock_lost', workReturned: false, cause: failure });
+  });
+
+  test('has a loss without workReturned if its work stops at the signal', async () => {
+    let reason: unknown;
+    const error = await errorOf(async () => {
+      await using held = await hold();
+      const { signal } = held;
+      await service.expire('a');
+      reason = signal.reason;
+      signal.throwIfAborted();
+    });
+    expect(reason).toMatchObject({ code: 'lock_lost', workReturned: false });
+    expect(lossOf(error)).toBe(reason);
   });
 
   test("is quiet after its holder's own release", async () => {
@@ -110,4 +125,68 @@ test('a group throws a loss although another of its locks was released', async (
     await service.expire('b');
   });
   expect(error).toMatchObject({ code: 'lock_lost', lock: 'b' });
+});
+
+describe('lossOf', () => {
+  const failing = {
+    [Symbol.dispose](): void {
+      throw new Error('a file could not be closed');
+    },
+  };
+
+  test('finds a loss below the error of another disposal', async () => {
+    const error = await errorOf(async () => {
+      using _file = failing;
+      await using _ = await holdfast.acquire('a');
+      await service.expire('a');
+    });
+    expect(lossOf(error)).toMatchObject({ lock: 'a', workReturned: false });
+  });
+
+  test('does not take the return of nested work for that of the block', async () => {
+    const error = await errorOf(async () => {
+      await using _ = await holdfast.acquire('a');
+      await holdfast.using('b', {}, () => Promise.all([service.expire('a'), service.expire('b')]));
+    });
+    expect(lossOf(error)).toMatchObject({ lock: 'a', workReturned: false, cause: { lock: 'b' } });
+  });
+
+  test('finds none in other errors', async () => {
+    const wrapped = await errorOf(async () => {
+      using _file = failing;
+      await using _ = await holdfast.acquire('a');
+      throw new Error('disk full');
+    });
+    expect(wrapped).toMatchObject({ name: 'SuppressedError' });
+    for (const error of [wrapped, new Error('disk full'), 'text', null, undefined])
+      expect(lossOf(error)).toBeUndefined();
+  });
+});
+
+describe('after the program has ended a lock', () => {
+  test('with its session, the blocks of a lock and a group are quiet', async () => {
+    const session = await holdfast.session();
+    await using lock = await session.acquire('a');
+    await using _ = await session.acquireAll(['b', 'c']);
+    await session.end();
+    expect(lock.signal.reason).toMatchObject({ reason: 'session_ended' });
+  });
+
+  test.for([0, 60_000])('by its token, a block that goes on for %i ms is quiet', async (ms) => {
+    await using lock = await holdfast.acquire('a');
+    await using group = await (await holdfast.session()).acquireAll(['b', 'c']);
+    for (const { name, lockToken } of [lock, group[0]]) await holdfast.release(name, lockToken);
+    await service.advance(ms);
+    expect(await holdfast.get('a')).toMatchObject({ held: false });
+  });
+
+  test.for(['with its session', 'by its token'])('%s, an earlier loss is still thrown', async (how) => {
+    const error = await errorOf(async () => {
+      const session = await holdfast.session();
+      await using lock = await session.acquire('a');
+      await holdfast.forceRelease('a', { reason: 'stuck' });
+      await errorOf(() => (how === 'by its token' ? holdfast.release('a', lock.lockToken) : session.end()));
+    });
+    expect(error).toMatchObject({ code: 'lock_lost', reason: 'forced' });
+  });
 });

@@ -1,10 +1,11 @@
-/** Renews claims that the caller knows by their lock token, and adopts them. */
+/** Renews, releases and adopts claims that the caller knows by their lock token. */
 import { badRequest, type HoldfastError, LockLostError } from '../errors.ts';
 import { NAME_CHARACTERS_MAX } from '../limits.ts';
 import { textOf, tokenOf, ttlOf } from '../options.ts';
 import * as Op from '../protocol/ops.ts';
 import type { OpResponse } from '../protocol/response.ts';
 import type { Call } from '../transport/call.ts';
+import { Claim } from './claim.ts';
 import { callOnce, type Query } from './single-call.ts';
 import { HeldLock } from './held-lock.ts';
 import type { Keeper } from './keeper.ts';
@@ -25,6 +26,14 @@ export function renewByToken<T>(
   }
   const ended = (call: Call, status?: number): void => keeper.pendingTtls.settle(call, status);
   return callOnce(keeper, { ...query, op: Op.renew, ended }, read, name);
+}
+
+/** This client may hold the claim itself, and the end of its block is then no loss. `name` is as the caller gave it. */
+export function releaseByToken(keeper: Keeper, name: string, token: string): Promise<void> {
+  const held = keeper.byToken.get(token).filter((claim) => claim instanceof Claim);
+  return callOnce(keeper, { op: Op.release, name, token }, (_, call) => {
+    for (const claim of held) claim.isReleasedByToken ||= claim.name === call.name;
+  });
 }
 
 /** Replaces the lock token, so that only one adopter of a handle wins, and no earlier holder can touch the lock. */

@@ -38,6 +38,8 @@ export abstract class Claim implements Kept {
   mayBeDowngraded = false;
   /** Whether the holder has ended it, or has been thrown its loss. A release by `close` does not count. */
   isEndKnown = false;
+  /** Set once the service has confirmed a `Holdfast.release` with its token, which began while it was held. */
+  isReleasedByToken = false;
   /** Why the caller has cancelled the firing. Only the holder's checks report it. */
   cancellation: unknown;
   events: EventTarget | undefined;
@@ -96,6 +98,12 @@ export abstract class Claim implements Kept {
 
   get #endOfSession(): LossReason {
     return this.#reason ?? (this.isReleased ? 'released' : 'session_ended');
+  }
+
+  /** Whether it was held until the program ended it, by its token or with its session. */
+  get isEndedByProgram(): boolean {
+    const isEndedWithSession = this.#reason === 'session_ended' && this.renewer.#endOfSession === 'released';
+    return this.isReleasedByToken || isEndedWithSession;
   }
 
   get isDetached(): boolean {

@@ -16,13 +16,13 @@ export async function dispose(claims: readonly Claim[]): Promise<void> {
     const isQuiet = isLossKnown || claim.isEndKnown;
     claim.isEndKnown = true;
     return claim.release().catch((error: unknown) => {
-      if (isQuiet || !(error instanceof LockLostError)) return undefined;
+      if (isQuiet || claim.isEndedByProgram || !(error instanceof LockLostError)) return undefined;
       report(claim);
       return error;
     });
   });
   const loss = (await Promise.all(releases)).find(Boolean);
-  // If the block has thrown, its caller gets a `SuppressedError`. So this error alone means that it has returned.
+  // If the block has thrown, its caller gets a `SuppressedError`. Only this error alone means that it has returned.
   if (loss) throw withValue(loss, undefined);
 }
 

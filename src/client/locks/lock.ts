@@ -97,9 +97,10 @@ export interface Lock extends AsyncDisposable {
    */
   detach(): LockHandle;
   /**
-   * Like `release`, but rejects only with a loss, and not after `assertHeld` has thrown it, or after `release` or
-   * `detach`. If the block has thrown too, both errors arrive in a `SuppressedError`. A lock that can't be released
-   * ends with its TTL.
+   * Like `release`, but rejects only with a loss, and not after `assertHeld` has thrown it, or after the program has
+   * ended the lock: with `release`, `detach`, its token or the end of its session. If the block has thrown too, both
+   * errors arrive in a `SuppressedError`, in which `lossOf` finds the loss. A lock that can't be released ends with
+   * its TTL.
    */
   [Symbol.asyncDispose](): Promise<void>;
   on(event: LockEvent, listener: () => void): this;
