@@ -2,9 +2,12 @@ package holdfast
 
 import (
 	"context"
+	"errors"
+	"io"
 	"net"
 	"net/http"
 	"net/url"
+	"syscall"
 
 	"github.com/coder/websocket"
 )
@@ -42,6 +45,10 @@ func (s *settings) openSocket(ctx context.Context, server string) (*websocket.Co
 		return s.shakeHands(ctx, server, ips[i], header)
 	})
 	switch {
+	case parsed.Scheme == "ws" && (errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET)):
+		// That is all that a port with TLS does with a plain handshake.
+		const hint = "the server closed the connection without a response; if it takes only TLS, use https://"
+		return nil, unavailable("no connection to %s: %s (%w)", server, hint, err)
 	case err != nil:
 		return nil, brokenError(server, err)
 	case first.rejection == nil:

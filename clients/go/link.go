@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -139,6 +140,13 @@ func rejectionOf(url string, response *http.Response) *Error {
 	var problem message
 	if json.Unmarshal(body, &problem) == nil && problem.Type == "urn:holdfast:error:"+problem.Code {
 		return errorOf(&problem)
+	}
+	if location := response.Header.Get("Location"); location != "" {
+		// The query of a login page may have secrets.
+		if end := strings.IndexAny(location, "?#"); end >= 0 {
+			location = location[:end]
+		}
+		return unavailable("%s responded with status %d: it redirects to %q", url, response.StatusCode, location)
 	}
 	return unavailable("%s responded with status %d: that is not Holdfast's response", url, response.StatusCode)
 }

@@ -1,5 +1,6 @@
 /** The servers that get the load: their addresses, the API key and the cluster's id. */
 import { causeText, serversOf, type Service, type ServiceFlags } from '../../src/cli/client/service.ts';
+import { explainHangUp } from '../../src/client/transport/node/hang-up.ts';
 import { printable } from '../../src/cli/client/text.ts';
 
 const QUERY_MS = 10_000;
@@ -47,6 +48,7 @@ export async function query(server: Server, path: string): Promise<QueryResponse
     return { status: response.status, headers: response.headers, text: await response.text() };
   } catch (error) {
     const cause = ((error as Error).cause ?? error) as Error;
+    explainHangUp(cause, new URL(server.url));
     throw new Error(`no response from ${server.url}: ${causeText(cause)}`, { cause: error });
   }
 }

@@ -125,7 +125,7 @@ class HttpLink implements Link {
     this.#apiKey = apiKey;
     this.#events = events;
     this.#request(PING, Infinity, (status, json) => {
-      if (status !== 200) this.#fail(rejectionOf(url, status, JSON.stringify(json)));
+      if (status !== 200) this.#fail(rejectionOf(url, { status, text: JSON.stringify(json) }));
       else if (this.cluster) events.opened(this);
       else this.#fail(tooOld(url, 'this client (or a proxy drops the header Holdfast-Cluster)'));
     });
@@ -344,17 +344,13 @@ class HttpLink implements Link {
         : { headers: { ...headers, ...JSON_HEADERS }, body: JSON.stringify(body) };
     // Each request may reach another process.
     const server = { url, apiKey: this.#lastKey, clusterId: this.cluster, restore: this.restore };
-    const { status, text, asksToMove, ...report } = await callHttp(
-      server,
-      path,
-      { method, signal, ...content },
-      this.#host.sendHttp,
-    );
+    const response = await callHttp(server, path, { method, signal, ...content }, this.#host.sendHttp);
+    const { status, text, asksToMove, ...report } = response;
     this.#checkCluster(report);
     this.#isOpen = true;
     const json = jsonOf(text);
     const isSuccess = status < 300 && (field ? json?.[field] !== undefined : status === 204);
-    if (!json || !(isSuccess || (isProblem(json) && status !== 401))) throw rejectionOf(url, status, text);
+    if (!json || !(isSuccess || (isProblem(json) && status !== 401))) throw rejectionOf(url, response);
     this.#silence.reset();
     if (asksToMove) this.#respond(NO_REQUEST, MOVE, { queueLength: Infinity });
     return [status, json];

@@ -172,13 +172,16 @@ describe('after the program has ended a lock', () => {
     expect(lock.signal.reason).toMatchObject({ reason: 'session_ended' });
   });
 
-  test.for([0, 60_000])('by its token, a block that goes on for %i ms is quiet', async (ms) => {
-    await using lock = await holdfast.acquire('a');
-    await using group = await (await holdfast.session()).acquireAll(['b', 'c']);
-    for (const { name, lockToken } of [lock, group[0]]) await holdfast.release(name, lockToken);
-    await service.advance(ms);
-    expect(await holdfast.get('a')).toMatchObject({ held: false });
-  });
+  test.for(['its release', 'a renewal'])(
+    'by its token, a block is quiet when %s finds that',
+    async (call) => {
+      await using lock = await holdfast.acquire('a');
+      await using group = await (await holdfast.session()).acquireAll(['b', 'c']);
+      for (const { name, lockToken } of [lock, group[0]]) await holdfast.release(name, lockToken);
+      if (call === 'a renewal') await expect(lock.renew()).rejects.toMatchObject({ reason: 'not_held' });
+      expect(await holdfast.get('a')).toMatchObject({ held: false });
+    },
+  );
 
   test.for(['with its session', 'by its token'])('%s, an earlier loss is still thrown', async (how) => {
     const error = await errorOf(async () => {

@@ -138,8 +138,7 @@ export class Machine {
     line.up(() => {
       if (!server.isUp) return line.break();
       const rejection = server.rejectionOf(apiKey);
-      if (rejection)
-        return line.last(() => events.closed(rejectionOf(url, rejection.status, rejection.text)));
+      if (rejection) return line.last(() => events.closed(rejectionOf(url, rejection)));
       const send = (frame: Uint8Array): void => line.down(() => events.received(frame));
       peer = server.accept(send, () => line.break());
       line.endAtServer = peer.closed;

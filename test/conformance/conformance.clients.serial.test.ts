@@ -10,6 +10,7 @@ await import('./scenarios/restores.ts');
 await import('./scenarios/upkeep.ts');
 await import('./scenarios/servers.ts');
 await import('./scenarios/proxies.ts');
+await import('./scenarios/wrong-urls.ts');
 await import('./scenarios/listing-and-forcing.ts');
 await import('./scenarios/moves.ts');
 await import('./scenarios/faults.ts');

@@ -42,7 +42,8 @@ test.skipIf(goMissing)('cron, with no variables but those of the crontab', async
   const workspace = newWorkspace();
   const crontab = await example('crontab', {
     'PATH=/usr/local/bin': `PATH=${workspace.path}/bin:${dirname(process.execPath)}`,
-    'http://10.0.0.1:7420,http://10.0.0.2:7420,http://10.0.0.3:7420': live.server.url,
+    'https://10.0.0.1:7420,https://10.0.0.2:7420,https://10.0.0.3:7420': live.server.url,
+    'HOLDFAST_CA=/etc/holdfast-ca.crt': '',
     'HOLDFAST_API_KEY=hf_…': '',
     '0 3 * * *': `${EVERY_TWO_SECONDS} *`,
   });

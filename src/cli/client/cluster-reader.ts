@@ -39,14 +39,14 @@ export class ClusterReader {
   post(path: string, body: object, expected: number): Promise<string> {
     const { server } = this;
     return withinRateLimit(async () => {
-      const { status, text } = await callHttp(server, path, {
+      const response = await callHttp(server, path, {
         method: 'POST',
         headers: { 'content-type': 'application/json' },
         body: JSON.stringify(body),
         signal: AbortSignal.timeout(this.timeoutMs),
       });
-      if (status !== expected) throw rejectionOf(server.url, status, text);
-      return text;
+      if (response.status !== expected) throw rejectionOf(server.url, response);
+      return response.text;
     });
   }
 }

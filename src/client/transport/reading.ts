@@ -34,11 +34,12 @@ export async function readJson<T>(
       };
       timers.push(setTimeout(onSilence, Math.min(SILENCE_MS, timeoutMs / (servers.length + 1))));
       try {
-        const { status, text, ...report } = await callHttp(server, path, { signal }, send);
+        const response = await callHttp(server, path, { signal }, send);
+        const { status, text, ...report } = response;
         const error = report.cluster && mismatch?.(server.url, report);
         if (error) throw error;
         const json = status === 200 && text !== '' && jsonOf(text);
-        if (!json) throw rejectionOf(server.url, status, text);
+        if (!json) throw rejectionOf(server.url, response);
         resolve(json as T);
       } catch (error) {
         open.delete(server);

@@ -1,8 +1,15 @@
 /** One WebSocket: the package `ws` in Node, the browser's own elsewhere. */
 import { openAnySocket } from './any-socket.ts';
-import type { AnySocket } from './web-socket.ts';
+import type { AnySocket, HttpResponse } from './web-socket.ts';
 import type { JsonResponse } from './http.ts';
-import { badRequest, HoldfastError, isRetryable, UnavailableError, unsupportedRuntime } from '../errors.ts';
+import {
+  badRequest,
+  HoldfastError,
+  isRetryable,
+  quote,
+  UnavailableError,
+  unsupportedRuntime,
+} from '../errors.ts';
 import { PROTOCOLS } from '../protocol/wire.ts';
 
 const NOT_READY = 'the service is not ready';
@@ -89,8 +96,8 @@ class HostSocket implements Socket {
   }
 
   async #open(apiKey: string | undefined, turn: number, protocols: string[]): Promise<void> {
-    const rejected = (status: number, text: string): void => {
-      this.#end(rejectionOf(this.#url, status, text));
+    const rejected = (response: HttpResponse): void => {
+      this.#end(rejectionOf(this.#url, response));
       this.close();
     };
     const socket = await openAnySocket(this.#url, protocols, apiKey, rejected, turn);
@@ -126,11 +133,13 @@ class HostSocket implements Socket {
  * Converts an HTTP response that is not about a lock to an error. Only Holdfast's own errors can be
  * final. A proxy's error is always retryable, because it may clear when the service is back.
  */
-export function rejectionOf(url: string, status: number, text: string): HoldfastError {
+export function rejectionOf(url: string, { status, text, location }: HttpResponse): HoldfastError {
   const json = jsonOf(text);
   const message = `${url} responded with status ${status}`;
   if (!isProblem(json)) {
-    const what = json?.ready === false ? NOT_READY : "that is not Holdfast's response";
+    // The query of a login page may have secrets.
+    const redirect = location && `it redirects to ${quote(location.split(/[?#]/)[0])}`;
+    const what = redirect || (json?.ready === false ? NOT_READY : "that is not Holdfast's response");
     return new HoldfastError(`status_${status}`, `${message}: ${what}`, { retryable: true });
   }
   const { code, detail = '' } = json;

@@ -28,7 +28,7 @@ export type OpenAnySocket = (
   url: string,
   protocols: string[],
   apiKey: string | undefined,
-  rejected: (status: number, text: string) => void,
+  rejected: (response: HttpResponse) => void,
   turn?: number,
 ) => Promise<AnySocket>;
 
@@ -52,6 +52,8 @@ export interface ClusterReport {
 export interface HttpResponse extends ClusterReport {
   readonly status: number;
   readonly text: string;
+  /** The header `Location`. Only in Node, because `fetch` follows redirects. */
+  readonly location?: string | undefined;
   /** The newest version of the protocols. Servers before 0.13.0 don't report it. */
   readonly protocol?: string | undefined;
   /** Whether the server asks the client to use another one. */

@@ -108,6 +108,14 @@ describe('the choice of a proxy', () => {
   });
 });
 
+test.for(['PLAIN', 'SECURE'])('a request for http:// needs no tunnel through a %s proxy', async (kind) => {
+  const post = script(`import { sendHttp } from './dist/client/transport/any-socket.js';
+    console.log((await sendHttp(process.env.HOLDFAST_URL, { method: 'POST' })).text);`);
+  proxied = 0;
+  // Only a plain request gets this count as its response.
+  expect(await runIn(ROOT, [process.execPath, ...post], variablesOf('http', `HTTP_PROXY=${kind}`))).toBe('1');
+});
+
 test.concurrent.for<[string, string, RegExp]>([
   [
     'a wrong password',

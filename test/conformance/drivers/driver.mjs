@@ -121,9 +121,9 @@ process.stdin.pipe(split()).on('data', async (line) => {
   const { id } = command;
   try {
     console.log(JSON.stringify({ id, result: await OPS[command.op](objects.get(command.target), command) }));
-  } catch ({ message, code, reason, workReturned, holder, queueLength, retryAfterMs }) {
+  } catch ({ message, cause, code, reason, workReturned, holder, queueLength, retryAfterMs }) {
     const error = { message, code, reason, workReturned, owner: holder?.owner, queueLength, retryAfterMs };
-    console.log(JSON.stringify({ id, error }));
+    console.log(JSON.stringify({ id, error: { ...error, cause: cause?.message } }));
   }
 });
 process.stdin.on('end', () => {

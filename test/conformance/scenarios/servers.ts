@@ -136,5 +136,13 @@ describe.concurrent('in all languages', () => {
         return error.message.includes('certificate');
       }, EVENTUALLY);
     }
+
+    for (const client of await open({ urls: [`http://127.0.0.1:${server.port}`], timeoutMs: 300 })) {
+      await until(async () => {
+        // TypeScript keeps the network's error out of the message.
+        const { message, cause = message } = await client.get('a').catch((reason) => reason);
+        return cause.includes('if it takes only TLS, use https://');
+      }, EVENTUALLY);
+    }
   });
 });

@@ -161,10 +161,13 @@ def error_of(response: Message) -> HoldfastError:
     return error
 
 
-def problem_of(url: str, status: int, body: bytes | bytearray | None) -> HoldfastError:
+def problem_of(url: str, status: int, body: bytes | bytearray | None, location: str) -> HoldfastError:
     """Only Holdfast's own response can be final. Whatever a proxy says may change."""
     with suppress(ValueError, TypeError, KeyError):
         problem = json.loads(body or b"")
         if problem["type"] == f"urn:holdfast:error:{problem['code']}":
             return error_of(problem)
-    return UnavailableError(f"{url} responded with status {status}: that is not Holdfast's response")
+    # The query of a login page may have secrets.
+    target = json.dumps(location.partition("?")[0].partition("#")[0])
+    what = f"it redirects to {target}" if location else "that is not Holdfast's response"
+    return UnavailableError(f"{url} responded with status {status}: {what}")

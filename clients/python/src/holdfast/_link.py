@@ -12,7 +12,7 @@ from socket import SOCK_STREAM
 from typing import Any
 
 from websockets.client import ClientProtocol
-from websockets.exceptions import InvalidStatus
+from websockets.exceptions import InvalidMessage, InvalidStatus
 from websockets.typing import Subprotocol
 from websockets.uri import parse_uri
 
@@ -83,7 +83,8 @@ class Link:
             link.restore = response["restore"]
             link.load, link.region, link.opened_at = response["load"], response.get("region"), now()
         except InvalidStatus as error:
-            raise problem_of(url, error.response.status_code, error.response.body) from None
+            location = next(iter(error.response.headers.get_all("Location")), "")
+            raise problem_of(url, error.response.status_code, error.response.body, location) from None
         except BaseException as error:
             link.close()
             if isinstance(error, Exception) and not isinstance(error, HoldfastError):
@@ -145,4 +146,8 @@ def _address_of(host: Any, port: Any, _flow: object = 0, scope: object = 0) -> A
 
 
 def _broken(url: str, cause: Exception) -> HoldfastError:
-    return unavailable_error(f"No connection to {url}: {str(cause) or type(cause).__name__}", cause)
+    detail = str(cause) or type(cause).__name__
+    # That is all that a port with TLS does with a plain handshake.
+    if url.startswith("ws:") and isinstance(cause, InvalidMessage) and isinstance(cause.__cause__, EOFError):
+        detail = "the server closed the connection without a response; if it takes only TLS, use https://"
+    return unavailable_error(f"No connection to {url}: {detail}", cause)

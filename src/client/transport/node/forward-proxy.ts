@@ -19,15 +19,24 @@ export function proxyFor(target: URL): URL | undefined {
   return isExempt(target, list) ? undefined : new URL(proxy);
 }
 
+/** Returns the options that hand a request for an `http:` URL to the proxy as it is, without a tunnel. */
+export function plainRequestThrough(proxy: URL, target: URL, headers: object): https.RequestOptions {
+  return {
+    path: target.origin + target.pathname + target.search,
+    headers: { ...headers, host: target.host, ...loginFor(proxy) },
+    // Otherwise Node would expect the target's name in the certificate of the proxy.
+    servername: identityOf(proxy).servername,
+  };
+}
+
 /** Resolves with a connection to `target`, which has TLS if its scheme asks for it. */
 export async function openTunnel(proxy: URL, target: URL, signal?: AbortSignal): Promise<Socket> {
   const authority = `${target.hostname}:${portOf(target)}`;
-  const login = Buffer.from(decodeURIComponent(`${proxy.username}:${proxy.password}`)).toString('base64');
   const module = isSecure(proxy) ? https : http;
   const request = module.request(proxy.origin, {
     method: 'CONNECT',
     path: authority,
-    headers: { host: authority, ...(proxy.username && { 'proxy-authorization': `Basic ${login}` }) },
+    headers: { host: authority, ...loginFor(proxy) },
     // The global agent would send this request through the proxy too.
     agent: new module.Agent({ proxyEnv: {} }),
     servername: identityOf(proxy).servername,
@@ -45,6 +54,11 @@ export async function openTunnel(proxy: URL, target: URL, signal?: AbortSignal):
     socket.destroy();
     throw error;
   }
+}
+
+function loginFor({ username, password }: URL): http.OutgoingHttpHeaders {
+  const login = Buffer.from(decodeURIComponent(`${username}:${password}`)).toString('base64');
+  return username ? { 'proxy-authorization': `Basic ${login}` } : {};
 }
 
 /** Node gives them to its global agent when proxies are turned on. */

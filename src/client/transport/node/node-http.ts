@@ -12,11 +12,15 @@ import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { NEXT_ADDRESS_MS } from '../../limits.ts';
-import { openTunnel, proxyFor } from './forward-proxy.ts';
+import { openTunnel, plainRequestThrough, proxyFor } from './forward-proxy.ts';
+import { explainHangUp } from './hang-up.ts';
 import { type HttpResponse, reportOf } from '../web-socket.ts';
 
 /** When an unused connection is closed. Many servers close theirs after 5 s, which could cross a request. */
 const IDLE_CONNECTION_MS = 4_000;
+
+/** The same as Node's `fetch`. Some firewalls reject a request that has none. */
+const USER_AGENT = 'node';
 
 /** Node passes a request's options on to its agent, except for `signal`. */
 interface RequestOptions extends http.RequestOptions {
@@ -33,13 +37,13 @@ export async function sendInNode(url: string, request: RequestInit): Promise<Htt
   const route = `${target.origin} ${proxy}`;
   const agent = agents.get(route) ?? (proxy ? agentThrough(proxy, target) : agentFor(target));
   agents.set(route, agent);
-  if ((request.method ?? 'GET') !== 'GET') return sendThrough(agent, target, request);
+  if ((request.method ?? 'GET') !== 'GET') return sendThrough(agent, target, request, proxy);
   const aborter = new AbortController();
   const { signal } = aborter;
   const abort = (): void => aborter.abort();
   request.signal?.throwIfAborted();
   request.signal?.addEventListener('abort', abort);
-  const first = sendThrough(agent, target, { ...request, signal });
+  const first = sendThrough(agent, target, { ...request, signal }, proxy);
   const second = sleep(NEXT_ADDRESS_MS, undefined, { signal }).then(async () => {
     // Whatever has dropped this connection has probably dropped the idle ones too.
     for (const socket of Object.values(agent.freeSockets).flat()) socket?.destroy();
@@ -59,7 +63,9 @@ function agentFor(url: URL, options?: http.AgentOptions): http.Agent {
   return new (moduleOf(url).Agent)({ keepAlive: true, timeout: IDLE_CONNECTION_MS, ...options });
 }
 
+/** Only TLS needs a tunnel. A network that blocks WebSockets often refuses tunnels to any port but 443. */
 function agentThrough(proxy: URL, target: URL): http.Agent {
+  if (target.protocol === 'http:') return agentFor(proxy);
   const agent = agentFor(target);
   agent.createConnection = ({ tunnelSignal }: RequestOptions, connected) =>
     void openTunnel(proxy, target, tunnelSignal).then(
@@ -100,14 +106,25 @@ async function sendThrough(
   agent: http.Agent,
   url: URL,
   { body, ...request }: RequestInit,
+  proxy?: URL,
 ): Promise<HttpResponse> {
   const given = request as http.RequestOptions;
-  const options: RequestOptions = { ...given, agent, tunnelSignal: given.signal };
+  const headers = { 'user-agent': USER_AGENT, ...(given.headers as http.OutgoingHttpHeaders) };
+  const options: RequestOptions = { ...given, headers, agent, tunnelSignal: given.signal };
+  const sending =
+    proxy && url.protocol === 'http:'
+      ? moduleOf(proxy).request(proxy.origin, { ...options, ...plainRequestThrough(proxy, url, headers) })
+      : moduleOf(url).request(url, options);
   const response = await new Promise<http.IncomingMessage>((resolve, reject) => {
-    moduleOf(url).request(url, options, resolve).on('error', reject).end(body);
+    const failed = (error: Error): void => {
+      if (!proxy && !sending.reusedSocket) explainHangUp(error, url);
+      reject(error);
+    };
+    sending.on('response', resolve).on('error', failed).end(body);
   });
   const report = reportOf((name) => response.headers[name] as string | undefined);
-  return { status: response.statusCode!, text: await text(response), ...report };
+  const { location } = response.headers;
+  return { status: response.statusCode!, text: await text(response), location, ...report };
 }
 
 function moduleOf({ protocol }: URL): typeof http | typeof https {

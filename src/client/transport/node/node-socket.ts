@@ -5,25 +5,32 @@ import { type ClientOptions, WebSocket } from 'ws';
 import { IDLE_SOCKET_MS, REJECTION_CHARACTERS_MAX } from '../../limits.ts';
 import { AddressRace } from './address-race.ts';
 import { openTunnel, proxyFor } from './forward-proxy.ts';
-import { type AnySocket, openAnySocket as openInBrowser } from '../web-socket.ts';
+import { explainHangUp } from './hang-up.ts';
+import { type AnySocket, type HttpResponse, openAnySocket as openInBrowser } from '../web-socket.ts';
 
 export function openInNode(
   url: string,
   protocols: string[],
   apiKey: string | undefined,
-  rejected: (status: number, text: string) => void,
+  rejected: (response: HttpResponse) => void,
   turn = 0,
 ): AnySocket | Promise<AnySocket> {
   // Jest's jsdom environment resolves `ws` to its stub for browsers, and has a WebSocket of its own.
   if (!WebSocket) return openInBrowser(url, protocols, apiKey, rejected);
   const headers = apiKey === undefined ? {} : { authorization: `Bearer ${apiKey}` };
   if (process.versions['bun']) return openInBun(url, { protocols, headers });
-  const open = (options: ClientOptions): WebSocket =>
-    new WebSocket(url, protocols, { headers, perMessageDeflate: false, ...options }).on(
-      'unexpected-response',
-      (_request, response) => void textOf(response).then((text) => rejected(response.statusCode ?? 0, text)),
-    );
   const target = new URL(url);
+  const open = (options: ClientOptions): WebSocket =>
+    new WebSocket(url, protocols, { headers, perMessageDeflate: false, ...options })
+      // Once the socket is open, a reset causes no such event.
+      .on('error', (error) => explainHangUp(error, target))
+      .on('unexpected-response', (_request, response) => {
+        const {
+          statusCode = 0,
+          headers: { location },
+        } = response;
+        void textOf(response).then((text) => rejected({ status: statusCode, text, location }));
+      });
   const proxy = proxyFor(target);
   // A proxy resolves the host name itself, so that race has only one socket.
   return new AddressRace(turn, (lookup) =>

@@ -31,12 +31,14 @@ record Message(Map<String, Object> fields) {
     } catch (IOException e) {
       unreadable = e;
     }
+    String location = response.header("location");
+    // The query of a login page may have secrets.
+    String what =
+        location.isEmpty()
+            ? "that is not Holdfast's response"
+            : "it redirects to " + Json.write(location.split("[?#]", 2)[0]);
     return new UnavailableException(
-        endpoint
-            + " responded with status "
-            + response.status()
-            + ": that is not Holdfast's response",
-        unreadable);
+        endpoint + " responded with status " + response.status() + ": " + what, unreadable);
   }
 
   boolean has(String name) {

@@ -3,11 +3,13 @@ package dev.holdfast.internal;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import java.io.BufferedInputStream;
+import java.io.EOFException;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.net.InetAddress;
 import java.net.InetSocketAddress;
 import java.net.Socket;
+import java.net.SocketException;
 import java.net.URI;
 import java.net.URISyntaxException;
 import java.security.GeneralSecurityException;
@@ -127,7 +129,17 @@ public record Endpoint(boolean isSecure, String authority, String host, int port
       lines.add("Authorization: Bearer " + key);
     }
     socket.getOutputStream().write((String.join("\r\n", lines) + "\r\n\r\n").getBytes(UTF_8));
-    return HttpResponse.read(new BufferedInputStream(socket.getInputStream()));
+    try {
+      return HttpResponse.read(new BufferedInputStream(socket.getInputStream()));
+    } catch (EOFException | SocketException e) {
+      if (isSecure || socket.isClosed()) {
+        throw e;
+      }
+      // That is all that a port with TLS does with a plain request.
+      throw new IOException(
+          "the server closed the connection without a response; if it takes only TLS, use https://",
+          e);
+    }
   }
 
   @Override
