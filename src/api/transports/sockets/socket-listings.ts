@@ -18,8 +18,15 @@ import type { ClientId, RequestHost } from './json-requests.ts';
 import type { SocketContext } from './socket-context.ts';
 import type { SocketWriter } from './socket-writer.ts';
 
-/** A response waits behind at most about this much of a page. One lock with many holders can be larger. */
-export const PAGE_BYTES_MAX = 1024 * 1024;
+/**
+ * Clients count only a whole message as a sign of life, and leave after 2 s without one. At 2 Mbit/s, this takes
+ * 0.26 s. One lock with many holders can be larger.
+ */
+export const PAGE_BYTES_MAX = 64 * 1024;
+/** About as many ordinary locks as fit. The workers would collect any more in vain. */
+const PAGE_LOCKS_MAX = 256;
+/** A response waits behind at most about this much of earlier pages. */
+const UNSENT_BYTES_MAX = 1024 * 1024;
 export const OPEN_LISTINGS_MAX = 256;
 
 const FIELDS = ROUTES.listLocks.query;
@@ -52,7 +59,8 @@ export function readListRequest(fields: Fields, slots: number, problems: Problem
   const query = checkParameters(FIELDS, given, '/', problems);
   const request = query && listRequestOf('locks', query, slots);
   if (query && !request) problems.push({ pointer: '/cursor', detail: NOT_A_CURSOR });
-  return request && problems.length === 0 ? { ...request, bytesMax: PAGE_BYTES_MAX } : undefined;
+  if (!request || problems.length > 0) return undefined;
+  return { ...request, limit: Math.min(request.limit, PAGE_LOCKS_MAX), bytesMax: PAGE_BYTES_MAX };
 }
 
 export class SocketListings {
@@ -102,7 +110,7 @@ export class SocketListings {
     for (const listing of this.open.values()) {
       if (this.turn !== undefined) return;
       const isLate = clock.now() - listing.receivedAt > gate.listings.waitMsMax;
-      if (isLate || this.writer.unsentBytes > PAGE_BYTES_MAX) {
+      if (isLate || this.writer.unsentBytes > UNSENT_BYTES_MAX) {
         this.open.delete(listing.clientId);
         this.shed(listing, isLate ? TOO_MANY : UNREAD);
       } else this.start(listing);

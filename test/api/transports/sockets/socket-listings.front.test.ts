@@ -74,12 +74,11 @@ test('pages have the locks that match, each once', async () => {
   expect(pages[0][0]).toMatchObject({ held: true, holders: [{ owner: 'me' }] });
 });
 
-test('a page of large locks ends early', async () => {
+test('a page of large locks ends at 64 KiB, so that it arrives in time on a slow link', async () => {
   const names = await take(1_000, { metadata: { padding: 'x'.repeat(LIMITS.metadataBytesMax - 20) } });
   const pages = await pagesOf({ limit: 1_000 });
   expect(namesIn(pages)).toEqual(names.sort());
-  for (const page of pages)
-    expect(JSON.stringify(page).length).toBeLessThan(PAGE_BYTES_MAX + 3 * page.length);
+  for (const page of pages) expect(JSON.stringify(page).length).toBeLessThan(65_536 + 3 * page.length);
 });
 
 test.for<[object, string]>([
@@ -137,7 +136,7 @@ test('sockets share the permits of HTTP, and a closed socket returns its own', a
 
 test('a client that does not read gets no further pages, and keeps its socket', async () => {
   await take(1_000, { metadata: { padding: 'x'.repeat(LIMITS.metadataBytesMax - 20) } });
-  const count = (2 * LIMITS.socketBackpressureBytesMax) / PAGE_BYTES_MAX;
+  const count = Math.min(OPEN_LISTINGS_MAX, LIMITS.socketBackpressureBytesMax / PAGE_BYTES_MAX);
   client.ws.pause();
   send(Array.from({ length: count }, (_, id) => ({ id, op: 'list', limit: 1_000 })));
   await until(() => rig.told.some(({ code }) => code === 'overloaded'));
