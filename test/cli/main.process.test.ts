@@ -16,6 +16,14 @@ describe('holdfast', () => {
     expect(text).toContain('(HOLDFAST_REQUEST_TIMEOUT_MS; default: 8000)');
   });
 
+  it('names the variable that has a wrong URL of PostgreSQL', async () => {
+    const settings = { HOLDFAST_POSTGRES: 'mysql://db/audit' };
+    expect(await holdfast(['audit', 'restore', '2026-12-18'], tmpdir(), settings)).toMatchObject({
+      code: 78,
+      stderr: expect.stringContaining('HOLDFAST_POSTGRES is "mysql://db'),
+    });
+  });
+
   it.each([
     [64, [], /Usage: holdfast/],
     [64, ['serv'], /Did you mean serve/],

@@ -143,7 +143,7 @@ function archiveOf({ postgres, cluster }: ArchiveFlags): string | undefined {
 
 function postgresUrlOf(flag: string | true | undefined): string {
   if (typeof flag === 'string') return checkPostgresFlag(flag);
-  return checkPostgresUrl(variable('postgres') ?? '', '--postgres');
+  return checkPostgresUrl(variable('postgres') ?? '', environmentName('postgres'));
 }
 
 interface StoreOptions {

@@ -4,7 +4,7 @@ import { SCHEMA } from '../../audit/archive/postgres/schema.ts';
 import { Check, type Finding } from '../../platform/finding.ts';
 import { LIMITS } from '../../platform/limits.ts';
 
-const UNREACHABLE = 'start PostgreSQL, or correct the address, database, login and sslmode in --postgres';
+const UNREACHABLE = 'start PostgreSQL, or correct the address, database, login and sslmode in its URL';
 
 const FACTS = `
   SELECT current_setting('server_version') AS version, current_setting('server_encoding') AS encoding,

@@ -61,7 +61,7 @@ export function readSetup(flags: Flags): { setup: Setup | undefined; findings: F
     (flags[name] as string | undefined) ?? (process.env[environmentName(name)] || undefined);
   const [url, bucket, metrics] = ['postgres', 's3', 'metrics'].map(given);
   const checkUrl = flags['postgres'] === undefined ? checkPostgresUrl : checkPostgresFlag;
-  const postgres = url === undefined ? undefined : attempt(() => checkUrl(url, '--postgres'));
+  const postgres = url === undefined ? undefined : attempt(() => checkUrl(url, environmentName('postgres')));
   const s3 =
     bucket === undefined
       ? undefined

@@ -1,6 +1,7 @@
 import * as fc from 'fast-check';
 import { Client } from 'pg';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { readSetup } from '../../../src/cli/doctor/setup.ts';
 import { ConfigError } from '../../../src/platform/config/error.ts';
 import { checkPostgresFlag, checkPostgresUrl } from '../../../src/platform/config/urls/postgres-url.ts';
 import { parseS3Location } from '../../../src/platform/config/urls/s3-url.ts';
@@ -12,6 +13,14 @@ it('accepts a PostgreSQL URL unchanged', () => {
   for (const url of ['postgres://u:p@localhost:5432/audit', 'postgresql://db/audit?sslmode=require'])
     expect(checkPostgresUrl(url, '--postgres')).toBe(url);
 });
+
+it.for(['ssl=true', 'sslrootcert=ca.crt', 'sslnegotiation=direct'])(
+  'takes %s as a demand for TLS',
+  (query) => {
+    const url = `postgres://u@db/audit?${query}`;
+    expect(checkPostgresUrl(url, '--postgres')).toBe(url);
+  },
+);
 
 it('rejects a password in the flag, where other users can see it', () => {
   for (const url of ['postgres://u:sesame@localhost/audit', 'postgres://u@localhost/audit?password=sesame'])
@@ -26,11 +35,24 @@ it('rejects a URL for another machine without an sslmode, and names both choices
   expect(() => checkPostgresFlag('postgres://u@db/audit')).toThrow('needs an sslmode');
 });
 
+it('lets the doctor name the setting that has the URL', () => {
+  vi.stubEnv('HOLDFAST_POSTGRES', 'postgres://u@db/audit');
+  expect(JSON.stringify(readSetup({}).findings)).toContain('HOLDFAST_POSTGRES names another machine');
+  const { findings } = readSetup({ postgres: 'postgres://u@db/other' });
+  expect(JSON.stringify(findings)).toContain('--postgres names another machine');
+});
+
 it('rejects exactly the URLs with which pg would use no TLS to another machine, unasked', async () => {
   const host = fc.constantFrom('db', 'localhost.example', '127.0.0.1', 'localhost', '[::1]', '%2Fsockets');
   const parameter = fc.constantFrom(
     ...['', 'disable', 'allow', 'verify-full', 'no-verify'].map((mode) => `sslmode=${mode}`),
     ...['', 'db', 'localhost', '/sockets'].map((name) => `host=${name}`),
+    ...['', 'true', '1', '0', 'no-verify'].map((value) => `ssl=${value}`),
+    // pg reads these files at once, but parses them only when it connects.
+    ...['sslrootcert', 'sslcert', 'sslkey'].flatMap((name) => [
+      `${name}=`,
+      `${name}=${import.meta.filename}`,
+    ]),
     'SSLMODE=verify-full',
   );
   const variable = fc.constantFrom(undefined, '', 'allow', 'disable', 'require');
@@ -40,8 +62,9 @@ it('rejects exactly the URLs with which pg would use no TLS to another machine, 
     // A client connects only when it is told to.
     const client = new Client({ connectionString: url });
     const isLocal = ['127.0.0.1', 'localhost', '::1', '/sockets'].includes(client.host);
+    const last = (key: string): string | undefined => new URL(url).searchParams.getAll(key).at(-1);
     const isAsked =
-      mode === 'disable' || query.findLast((one) => one.startsWith('sslmode')) === 'sslmode=disable';
+      last('sslmode') === 'disable' || (last('ssl') === undefined ? mode === 'disable' : last('ssl') === '0');
     const check = (): string => checkPostgresUrl(url, '--postgres');
     if (client.ssl || isLocal || isAsked) expect(check()).toBe(url);
     else expect(check).toThrow('needs an sslmode');

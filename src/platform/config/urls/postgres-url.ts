@@ -6,6 +6,10 @@ export const POSTGRES_URL = 'postgres://user:password@host:port/database';
 
 /** The values of PGSSLMODE that pg knows. With any other, such as `allow`, it connects without TLS. */
 const SSL_MODES = ['disable', 'prefer', 'require', 'verify-ca', 'verify-full', 'no-verify'];
+/** With any of these in the URL, pg uses TLS, unless the mode is `disable`. */
+const TLS_PARAMETERS = ['sslmode', 'sslrootcert', 'sslcert', 'sslkey'];
+/** The values of the parameter `ssl` that pg knows. */
+const SSL_VALUES = ['true', '1', '0', 'no-verify'];
 
 /** @throws ConfigError if the string is not a PostgreSQL URL, or leaves TLS to another machine undecided */
 export function checkPostgresUrl(text: string, setting: string): string {
@@ -15,7 +19,7 @@ export function checkPostgresUrl(text: string, setting: string): string {
     const seen = url === undefined ? 'not a URL' : `"${withoutPassword(`${url.protocol}//${url.host}`)}…"`;
     throw new ConfigError(`${setting} is ${seen}; allowed: ${POSTGRES_URL}`);
   }
-  if (isOnThisMachine(url) || hasSslMode(url)) return text;
+  if (isOnThisMachine(url) || decidesOnTls(url)) return text;
   throw new ConfigError(
     `${setting} names another machine, so its URL needs an sslmode: add ?sslmode=verify-full for TLS, ` +
       'or ?sslmode=disable to send the login and the events in clear',
@@ -28,9 +32,13 @@ function isOnThisMachine(url: URL): boolean {
   return host.startsWith('/') || isLoopback(host);
 }
 
-/** In a URL, pg takes every mode but `disable` as a demand for TLS. */
-function hasSslMode(url: URL): boolean {
-  return parameterOf(url, 'sslmode') !== '' || SSL_MODES.includes(process.env['PGSSLMODE'] ?? '');
+/** Follows the order in which pg reads them: the first that is present decides. */
+function decidesOnTls(url: URL): boolean {
+  if (TLS_PARAMETERS.some((name) => parameterOf(url, name) !== '')) return true;
+  if (url.searchParams.has('ssl')) return SSL_VALUES.includes(parameterOf(url, 'ssl'));
+  return (
+    parameterOf(url, 'sslnegotiation') === 'direct' || SSL_MODES.includes(process.env['PGSSLMODE'] ?? '')
+  );
 }
 
 /** For pg, the last occurrence counts. */
