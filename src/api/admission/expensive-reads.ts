@@ -37,7 +37,7 @@ export interface ExpensiveRead {
   fault(code: 'overloaded', detail: string): void;
 }
 
-/** The share of this thread's time for starting requests. Some do all their work then. */
+/** The share of this thread's time for starting requests, when some do all their work, and for `onThread`. */
 const SHARE = 1 / 4;
 /** How far that work may be ahead of its share, so that cheap requests need no timer. */
 const AHEAD_MS = 20;
@@ -62,6 +62,9 @@ export class ExpensiveReads {
   private running = 0;
   /** When the work so far is within its share again (monotonic ms). */
   private balancedAt = -Infinity;
+  /** The calls of `onThread` that have not ended, and when the first of them began. While there is one, none starts. */
+  private working = 0;
+  private workingSince = 0;
   private timer: Timer | undefined;
 
   constructor(settings: ExpensiveReadsSettings) {
@@ -93,18 +96,39 @@ export class ExpensiveReads {
     if (this.timer === undefined) this.schedule();
   }
 
+  /** Runs and charges work that a running request does on this thread after its start. It must not wait for I/O. */
+  async onThread<Result>(work: () => Result | Promise<Result>): Promise<Result> {
+    if (this.working++ === 0) this.workingSince = this.settings.clock.now();
+    try {
+      return await work();
+    } finally {
+      if (--this.working === 0) {
+        this.charge(this.workingSince);
+        this.schedule();
+      }
+    }
+  }
+
+  private get hasPermit(): boolean {
+    return this.running < LIMITS.expensiveReadsRunningMax && this.working === 0;
+  }
+
   private mayStart(now: number): boolean {
-    return this.running < LIMITS.expensiveReadsRunningMax && now >= this.balancedAt - AHEAD_MS;
+    return this.hasPermit && now >= this.balancedAt - AHEAD_MS;
   }
 
   private start(request: Request): void {
-    const { clock } = this.settings;
-    const startedAt = (request.startedAt = clock.now());
+    const startedAt = (request.startedAt = this.settings.clock.now());
     this.waiting.delete(request);
     this.running++;
     request.exchange.guard(request.run);
+    this.charge(startedAt);
+  }
+
+  /** The route has had this thread since `startedAt`. */
+  private charge(startedAt: number): void {
     // A pause of the process must not stop the route for long.
-    const restMs = Math.min((clock.now() - startedAt) / SHARE, this.waitMsMax / 4);
+    const restMs = Math.min((this.settings.clock.now() - startedAt) / SHARE, this.waitMsMax / 4);
     this.balancedAt = Math.max(this.balancedAt, startedAt) + restMs;
   }
 
@@ -132,7 +156,7 @@ export class ExpensiveReads {
     this.timer?.cancel();
     this.timer = undefined;
     if (oldest === undefined) return;
-    const startAt = this.running < LIMITS.expensiveReadsRunningMax ? this.balancedAt - AHEAD_MS : Infinity;
+    const startAt = this.hasPermit ? this.balancedAt - AHEAD_MS : Infinity;
     const at = Math.min(startAt, oldest.arrivedAt + this.waitMsMax);
     this.timer = clock.after(Math.max(0, at - clock.now()), () => this.proceed());
   }

@@ -242,6 +242,7 @@ export class FrontCore {
   /** Rejects new client requests. Ops forwarded by other processes are still accepted. */
   rejectClients(): void {
     this.restriction ??= DRAINING;
+    this.overload.delayedRejections.stop();
     this.overload.shedWaiting();
     this.coordinators.waits.drain();
   }

@@ -6,9 +6,10 @@ import { createSecureContext } from 'node:tls';
 import { Client } from 'undici';
 import { WebSocket } from 'ws';
 import { needsLockToken } from '../../../src/protocol/field-checks.ts';
-import { type Route, ROUTES } from '../../../src/protocol/openapi/routes.ts';
+import { ROUTES } from '../../../src/protocol/openapi/routes.ts';
 import { Flood } from '../../sim/overload/generated/flood.ts';
 import type { FloodKind } from '../../sim/overload/generated/kinds.ts';
+import { isPolled, pathOf, ROUTE_OF_OP } from '../../sim/overload/generated/routes.ts';
 import { type Call, kindOf, SocketCalls, type Wire } from '../../sim/overload/generated/wire.ts';
 
 export interface FloodOrder {
@@ -22,26 +23,6 @@ export interface FloodOrder {
 
 const STEP_MS = 10;
 const CONNECT_MS_MAX = 120_000;
-/** The route of each op that travels alone. */
-const SINGLE_ROUTES: Readonly<Record<string, Route>> = {
-  acquire: ROUTES.acquireLock,
-  renew: ROUTES.renewLock,
-  release: ROUTES.releaseLock,
-  force: ROUTES.releaseLock,
-  get: ROUTES.getLock,
-  verify: ROUTES.verifyLock,
-  downgrade: ROUTES.downgradeLock,
-  adopt: ROUTES.adoptLock,
-  list: ROUTES.listLocks,
-  'wait.cancel': ROUTES.cancelWait,
-  'job.get': ROUTES.getJob,
-  'job.reset': ROUTES.resetFiring,
-  'job.skip': ROUTES.skipFiring,
-  'session.open': ROUTES.openSession,
-  'session.get': ROUTES.getSessionByHeader,
-  'session.keepalive': ROUTES.keepSessionAliveByHeader,
-  'session.end': ROUTES.endSessionByHeader,
-};
 
 const [{ kind, prefix, urls, key, ms, opsPerMs }] = (await once(process, 'message')) as [FloodOrder];
 const headers = { authorization: `Bearer ${key}`, 'content-type': 'application/json' };
@@ -81,7 +62,8 @@ function requestOf(calls: readonly Call[]): {
     return { method: 'POST', path: '/v1/batch', body: JSON.stringify({ ops: calls.map(([one]) => one) }) };
   const { op, name, reason, ...fields } = calls[0][0];
   const { lockToken = '', sessionId = '', ...others } = fields;
-  const { method, path: pattern } = SINGLE_ROUTES[op];
+  if (isPolled(op)) return { method: 'GET', path: pathOf(op, name!) };
+  const { method, path: pattern } = ROUTES[ROUTE_OF_OP[op]];
   if (op === 'list') return { method, path: `${pattern}?${stringify(fields)}` };
   const path = pattern.replace('{name}', name ?? '') + (op === 'force' ? `?force=true&reason=${reason}` : '');
   const bodyOf = (some: object) => Object.keys(some).length > 0 && { body: JSON.stringify(some) };
@@ -100,7 +82,8 @@ function overHttp(): Wire {
       .request({ headers, ...requestOf(calls) })
       .then(({ body }) => body.text())
       .catch(() => '{"code":"closed"}');
-    const { code, results } = JSON.parse(text || '{}') as { code?: string; results?: { code?: string }[] };
+    // The metrics are no JSON.
+    const { code, results } = JSON.parse(text.startsWith('{') ? text : '{}') as { code?: string; results?: { code?: string }[] };
     hasResponse ||= code !== 'closed';
     calls.forEach(([, onResponse], i) => onResponse(code ?? results?.[i].code ?? 'ok'));
   };

@@ -22,6 +22,7 @@ import type { OverloadState } from '../../../platform/metrics/overload.ts';
 import { isUpkeep, Kind, type Op } from '../../../platform/op.ts';
 import type { Steps } from '../../connections/open-request.ts';
 import type { Backlogs } from './backlogs.ts';
+import { DelayedRejections } from './delayed-rejections.ts';
 import type { Flow, Verdict, Waiting, WorkFlow } from './flows.ts';
 import {
   ADMIT,
@@ -58,6 +59,7 @@ const EXPIRED_OPS_MAX = 32_768;
 export class Overload {
   readonly flows = new Flows();
   readonly report: ShedReport;
+  readonly delayedRejections: DelayedRejections;
   readonly load: LoadState;
   readonly settings: OverloadSettings;
   private readonly work = new WaitingFlows();
@@ -84,6 +86,7 @@ export class Overload {
   constructor(settings: OverloadSettings) {
     this.settings = settings;
     this.report = new ShedReport(settings.log, settings.routing);
+    this.delayedRejections = new DelayedRejections(settings);
     this.load = new LoadState(settings.requestTimeoutMs);
   }
 

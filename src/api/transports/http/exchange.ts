@@ -274,7 +274,7 @@ export class Exchange implements BodyReader {
     this.send(status, JSON_TYPE, body);
   }
 
-  text(status: number, contentType: string, body: string): void {
+  text(status: number, contentType: string, body: string | Uint8Array): void {
     this.send(status, contentType, body);
   }
 

@@ -35,6 +35,7 @@ import type { WorkersContext } from './handlers/survey.ts';
 import { submitTop } from './handlers/top.ts';
 import { submitWaits } from './handlers/waits.ts';
 import { queryReaderOf } from './query-reader.ts';
+import { RenderedReport } from './rendered-report.ts';
 import { type BoundRoute, type Endpoint, JOBS, LOCKS, Router } from './router.ts';
 import { SharedResponses } from './shared-responses.ts';
 import { ALIVE } from './starting.ts';
@@ -160,13 +161,13 @@ export class Http {
       getAuditEvents: this.expensive((exchange, query) => serveAudit(settings, exchange, query)),
       getActivity: this.shared((exchange, query) => this.activity(exchange, query)),
       getActivityHistory: this.shared((exchange, query) => this.activityHistory(exchange, query)),
-      getCaller: (exchange) => exchange.json(200, reportCaller(settings.auth, exchange)),
-      getCluster: (exchange) => this.cluster(exchange),
+      getCaller: this.expensive((exchange) => exchange.json(200, reportCaller(settings.auth, exchange))),
+      getCluster: this.cluster(),
       openWebSocket: noUpgrade,
       getHealth: (exchange) => exchange.json(200, ALIVE),
       getReadiness: (exchange) => this.ready(exchange),
-      getMetrics: (exchange) => this.metrics(exchange),
-      getOpenApi: (exchange) => exchange.json(200, openApiText(settings.version)),
+      getMetrics: this.metrics(),
+      getOpenApi: this.expensive((exchange) => exchange.json(200, openApiText(settings.version))),
     };
   }
 
@@ -364,10 +365,14 @@ export class Http {
     exchange.json(ready ? 200 : 503, body);
   }
 
-  private cluster(exchange: Exchange): void {
-    if (!exchange.allowed('inspect')) return;
-    const { cluster, gateways } = this.settings;
-    void gateways().then((list) => exchange.guard(() => exchange.json(200, cluster.report(list))));
+  private cluster(): Handler {
+    const { settings } = this;
+    return forInspectors(
+      new RenderedReport(settings, 'application/json', async (_, onThread) => {
+        const gateways = await settings.gateways();
+        return onThread(() => settings.cluster.report(gateways));
+      }),
+    );
   }
 
   private activity(exchange: Exchange, query: QueryOf<'getActivity'>): void {
@@ -387,13 +392,18 @@ export class Http {
     submitShardCall(this.settings.shardOperations, exchange, call, this.settings.logError);
   }
 
-  private metrics(exchange: Exchange): void {
-    if (!exchange.allowed('inspect')) return;
-    this.settings
-      .metrics(exchange.identity)
-      .then((text) => exchange.text(200, METRICS_TYPE, text))
-      .catch((error: unknown) => exchange.crashed(error));
+  private metrics(): Handler {
+    const { settings } = this;
+    return forInspectors(
+      new RenderedReport(settings, METRICS_TYPE, (caller, onThread) => onThread(() => settings.metrics(caller))),
+    );
   }
+}
+
+function forInspectors(report: RenderedReport): Handler {
+  return (exchange) => {
+    if (exchange.allowed('inspect')) report.respond(exchange);
+  };
 }
 
 function copyOf(request: HttpRequest): RequestHeaders {

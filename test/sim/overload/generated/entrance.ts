@@ -24,6 +24,8 @@ import type { Fields } from '../../../../src/protocol/json/fields.ts';
 import { KeyedTokens } from '../../../../src/protocol/keyed-token.ts';
 import { SUBPROTOCOLS } from '../../../../src/protocol/subprotocols.ts';
 import type { FloodTransport } from './kinds.ts';
+import { Poller } from './poller.ts';
+import { isPolled, pathOf } from './routes.ts';
 import { type Call, fitsBatch, kindOf, type Request, SocketCalls, type Wire } from './wire.ts';
 
 export interface Caller {
@@ -39,6 +41,7 @@ const NO_ADDRESS = new Uint8Array(0);
 export class Entrance {
   private readonly context: SocketContext & HttpContext;
   private readonly cancelWait: ReturnType<typeof cancelWaitHandler>;
+  private readonly poller: Poller;
   private ports = 0;
 
   constructor(core: FrontCore) {
@@ -70,6 +73,7 @@ export class Entrance {
       failures: new Failures(log),
     };
     this.cancelWait = cancelWaitHandler(this.context);
+    this.poller = new Poller(core, this.context);
   }
 
   connect({ transport, principal, address, rate }: Caller, onClose: () => void): Wire {
@@ -109,8 +113,11 @@ export class Entrance {
         const body = Buffer.from(JSON.stringify({ ops: items.map(([one]) => one) }));
         submitBatch(this.context, exchangeOf(identity, remoteEnd, items), body);
       }
-      for (const call of calls.filter((one) => !isBatched(one)))
-        this.submitAlone(exchangeOf(identity, remoteEnd, [call]), call[0]);
+      for (const call of calls.filter((one) => !isBatched(one))) {
+        const [{ op, name }, onResponse] = call;
+        if (isPolled(op)) this.poller.get({ identity, remoteEnd }, pathOf(op, name!), onResponse);
+        else this.submitAlone(exchangeOf(identity, remoteEnd, [call]), call[0]);
+      }
     };
   }
 

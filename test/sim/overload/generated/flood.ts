@@ -1,6 +1,7 @@
 /** A flood of one kind, in virtual or real time. */
 import { LIMITS } from '../../../../src/platform/limits.ts';
 import type { FloodKind } from './kinds.ts';
+import { isPolled } from './routes.ts';
 import { type Call, type OnResponse, type Request, tokenOf, type Wire } from './wire.ts';
 
 const BACKOFF_MS = 250;
@@ -80,6 +81,7 @@ export class Flood {
     const i = this.sent++;
     const id = `${this.prefix}-${this.lockOf(i, locks)}`;
     const [name, lockToken, ttlMs] = [id, tokenOf(id), 1_000];
+    if (isPolled(op)) return { op, name };
     switch (op) {
       case 'acquire':
       case 'acquire, finally release':

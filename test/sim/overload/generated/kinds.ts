@@ -2,6 +2,7 @@
 import type { Random } from '../../../../harness/random.ts';
 import { LIMITS } from '../../../../src/platform/limits.ts';
 import { JSON_OPS, SOCKET_OPS } from '../../../../src/protocol/json/fields.ts';
+import { type PolledRoute, POLLED_ROUTES } from './routes.ts';
 
 /** With `http`, the ops that fit into a batch travel in one. */
 export type Transport = 'binary' | 'json' | 'http';
@@ -9,7 +10,7 @@ export type Transport = 'binary' | 'json' | 'http';
 export type FloodTransport = Transport | 'single';
 
 const ON_SOCKETS = [...SOCKET_OPS.keys(), 'ping', 'cancel'];
-/** The ops that each transport has, by their names in the JSON protocol or else in the metrics. */
+/** The ops that each transport has, by their names in the JSON protocol or else in the metrics, and the polled routes. */
 export const OPS_OF: Readonly<Record<FloodTransport, readonly string[]>> = {
   binary: ON_SOCKETS.filter((op) => op !== 'unwatch'),
   json: [...ON_SOCKETS, 'list'],
@@ -23,6 +24,7 @@ export const OPS_OF: Readonly<Record<FloodTransport, readonly string[]>> = {
     'job.skip',
     'list',
     'wait.cancel',
+    ...POLLED_ROUTES,
   ],
 };
 
@@ -78,6 +80,7 @@ const FLOODS = {
   'unknown downgrade': 'downgrade',
   'unknown session.keepalive': 'session.keepalive',
   'unknown session.end': 'session.end',
+  ...(Object.fromEntries(POLLED_ROUTES.map((id) => [id, id])) as Record<PolledRoute, string>),
 } as const;
 const FLOOD_OPS = Object.keys(FLOODS) as (keyof typeof FLOODS)[];
 

@@ -55,7 +55,8 @@ export function submitBatch(context: HttpContext, exchange: Exchange, body: Buff
   const isCounted = kinds.map(countsTowardRate);
   const counted = isCounted.filter(Boolean).length;
   const isWithinRate = counted === 0 || identity.admit(now);
-  if (!isWithinRate && counted === kinds.length) return exchange.rateLimited(identity.rate.waitMs);
+  const reject = rejecterOf(context, exchange, arrival, body.length);
+  if (!isWithinRate && counted === kinds.length) return reject('rate_limited');
   // The first item has already been charged.
   if (isWithinRate && counted > 0) identity.rate.charge(counted - 1);
   const isOverRate = isWithinRate ? [] : isCounted;
@@ -65,7 +66,7 @@ export function submitBatch(context: HttpContext, exchange: Exchange, body: Buff
   const take = (verdict: Verdict): void => {
     // Nobody waits for the new work of an aborted exchange.
     arrival.verdict = exchange.waiting || verdict.action === 'shedAll' ? verdict : shedFor('closing');
-    if (gate.shedsBatch(arrival, kinds)) return exchange.fault('overloaded');
+    if (gate.shedsBatch(arrival, kinds)) return reject('overloaded');
     const batch = readBatch(context, exchange, copy);
     if (batch === undefined) return;
     const { items, isAtomic, stragglerMs = kinds.every(isUpkeep) ? Infinity : undefined } = batch;
@@ -75,7 +76,22 @@ export function submitBatch(context: HttpContext, exchange: Exchange, body: Buff
   };
   const guarded = (verdict: Verdict): void => exchange.guard(() => take(verdict));
   if (gate.submitBatch(arrival, kinds, copy.length, guarded) === 'full')
-    exchange.fault(context.connections.overloaded());
+    reject(context.connections.overloaded());
+}
+
+/** Rejects a batch whole. It is a function of its own, so that a delayed rejection doesn't keep the body in memory. */
+function rejecterOf(
+  { gate }: HttpContext,
+  exchange: Exchange,
+  { flow, receivedAt }: Arrival,
+  bytes: number,
+): (code: 'overloaded' | 'rate_limited') => void {
+  return (code) => {
+    const respond = (): void =>
+      code === 'overloaded' ? exchange.fault(code) : exchange.rateLimited(exchange.identity.rate.waitMs);
+    const batch = { caller: flow.name, bytes, receivedAt };
+    if (exchange.waiting) gate.overload.delayedRejections.add(batch, () => exchange.guard(respond));
+  };
 }
 
 interface BatchBody {
