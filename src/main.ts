@@ -25,6 +25,7 @@ import { CODES } from './platform/errors.ts';
 import { checkRegion } from './platform/config/places.ts';
 import { ownOrigins } from './platform/config/urls/address.ts';
 import type { Callers } from './platform/config/access/keys.ts';
+import { digestOf } from './platform/config/access/keys-digest.ts';
 import { defaultShards, readShardsFile, type ShardsFile } from './platform/config/shards.ts';
 import { Authenticator } from './api/identity/auth.ts';
 import type { Identity } from './api/identity/identity.ts';
@@ -33,6 +34,8 @@ import type { RouteLayout } from './api/transports/sockets/routes-event.ts';
 import { Front } from './api/wiring/front.ts';
 import { atEndOfTurn } from './api/transports/listeners/turn.ts';
 import { FrontCore } from './api/wiring/front-core.ts';
+import { Diagnosis } from './api/health/diagnosis.ts';
+import { COUNTED_PROBLEMS } from './api/health/problems.ts';
 import { HostCheck } from './api/transports/http/host-check.ts';
 import { expireClaims } from './api/multi-step/expire.ts';
 import { Outages } from './cluster/routing/outages.ts';
@@ -67,6 +70,7 @@ import { openShards } from './cluster/admin/open-shards.ts';
 import { Finalizer } from './cluster/admin/finalizer.ts';
 import { ShardList, type ShardListHost } from './cluster/admin/shard-list.ts';
 import { ShardOperator } from './cluster/admin/shard-operator.ts';
+import { slotShardsOf, slotsToMoveOf } from './cluster/admin/shards-report.ts';
 import { GatewayDirectory } from './cluster/gateway/directory.ts';
 import { Gateway } from './cluster/gateway/gateway.ts';
 import { checkRole } from './cluster/gateway/joining.ts';
@@ -400,8 +404,7 @@ function createFront(services: Services): Front {
   core.routing.countError = (kind, code) => own.countOp(kind, CODES[code].wire);
   core.cluster.space = () => resourceUses(writers.slice(1), list.names);
   services.audit?.followSpace(core.cluster.space);
-  core.cluster.expiries = () =>
-    services.secrets.watcher.report().flatMap(({ expiries }) => Object.entries(expiries));
+  watchHealth(services, writers.slice(1));
   const sources = metricsSources(services, writers);
   const balancer = new Balancer(core, settings.balanceConnections === 'on');
   const metrics = new Metrics({ ...sources, balancing: balancer.counts });
@@ -444,6 +447,32 @@ function createFront(services: Services): Front {
   });
 }
 
+/** Connects the sources of the `problems` in `/v1/cluster`. */
+function watchHealth(
+  { settings, core, list, secrets, log }: Services,
+  workers: readonly WorkerCounters[],
+): void {
+  const { cluster, routing, health } = core;
+  cluster.expiries = () => secrets.watcher.report().flatMap(({ expiries }) => Object.entries(expiries));
+  cluster.pausedMoves = () =>
+    list.plan.paused ? slotsToMoveOf(list, routing, slotShardsOf(list, routing)) : 0;
+  cluster.diagnosis = new Diagnosis({
+    identity: core.settings.identity,
+    expectOwners: settings.expectOwners,
+    shards: list.settings,
+    map: routing.map,
+    cluster,
+    health,
+    clock: systemClock,
+    log,
+    call: (owner, call) => callOwner(core, owner, call, (cause) => new Error(`${owner.address}: ${cause}`)),
+    openSurvey: (shard) => engineOf(shard).openMemberSurvey?.(shard),
+    fullShards: () =>
+      list.names.filter((name, i) => name !== '' && workers.some((one) => one.size(i)?.noSpace)),
+    keys: () => secrets.callers && digestOf(secrets.callers),
+  });
+}
+
 function slotsOwnedIn(shard: string, [, ...workers]: readonly WorkerCounters[]): number {
   return workers.reduce((sum, worker) => sum + worker.slotsOwned(worker.shardNames.indexOf(shard)), 0);
 }
@@ -465,6 +494,11 @@ function metricsSources(services: Services, writers: readonly WorkerCounters[]):
     leaseRenewalErrors: (shard) => keeper?.renewalErrors(shard) ?? 0,
     backupPollErrors: () => lock.failedBackupPolls,
     secrets: secrets.watcher,
+    problems: {
+      kinds: COUNTED_PROBLEMS,
+      current: () => core.cluster.problems(),
+      errors: () => core.cluster.diagnosis?.errors ?? 0,
+    },
     cache: cache && (() => cache),
     audit: audit && (() => audit.stages()),
     spansDropped: traces && (() => traces.dropped),
@@ -606,6 +640,7 @@ async function stopParts(parts: Parts): Promise<void> {
   const { core, front, listener, keeper, audit, traces } = parts;
   parts.secrets.watcher.stop();
   parts.memoryLimit.stop();
+  core.cluster.diagnosis?.close();
   await Promise.all([parts.finalizer.stop(), core.stopWorkers()]);
   listener.rejectConnections();
   await Promise.all([audit?.stop(), core.peersLeft(LIMITS.peersLeaveMs)]);

@@ -128,6 +128,20 @@ export interface Process extends ProcessName {
   readonly linkDetail?: string | undefined;
 }
 
+export interface Gateway extends ProcessName {
+  /** `serving`, `leaving`, `cut_off`, `unreachable` or `unknown`. */
+  readonly state: string;
+}
+
+/** Something that an operator should know. api/health/problems.ts has the codes. */
+export interface ClusterProblem {
+  readonly code: string;
+  readonly severity: 'bad' | 'notice';
+  /** The address or shard that it concerns, or `cluster`. No two problems have the same code and subject. */
+  readonly subject: string;
+  readonly message: string;
+}
+
 /** What the owners still have to do after a start, a stop or a failure. */
 export interface Pending {
   /** Slots without a living owner. */
@@ -146,7 +160,7 @@ export interface Cluster {
   readonly processes: readonly Process[];
   /** Oldest first. */
   readonly lost: readonly LostProcess[];
-  readonly gateways: readonly ProcessName[];
+  readonly gateways: readonly Gateway[];
   /** Why the list of gateways may be incomplete. */
   readonly gatewaysDetail?: string;
   readonly slots: number;
@@ -157,6 +171,8 @@ export interface Cluster {
   readonly cutOff?: string | undefined;
   /** Those that this process uses. */
   readonly certificates: readonly { readonly name: string; readonly expiresAt: string }[];
+  /** The bad ones first. */
+  readonly problems: readonly ClusterProblem[];
 }
 
 // ---- /v1/activity

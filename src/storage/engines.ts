@@ -7,11 +7,13 @@
  */
 import type { ShardSettings } from '../platform/config/shards.ts';
 import type { Finding } from '../platform/finding.ts';
+import type { MemberSurvey } from '../platform/member-survey.ts';
 import { EMBEDDED_ENGINE } from './embedded/engine.ts';
 import { openEmbeddedStore } from './embedded/store.ts';
 import { ETCD_ENGINE } from './etcd/engine.ts';
 import { readAccess } from './etcd/grpc/credentials.ts';
 import { openEtcdLeaseRenewer } from './etcd/lease-renewer.ts';
+import { openEtcdMemberSurvey } from './etcd/member-survey.ts';
 import { checkShardLimits } from './etcd/check-limits.ts';
 import { openEtcdStore } from './etcd/store.ts';
 import type { Engine, LeaseRenewer, ShardStore } from './store.ts';
@@ -25,6 +27,8 @@ export interface EngineRow extends Engine {
   checkLimits?(shard: ShardSettings, key: string): Promise<Finding>;
   /** Connects the keeper thread to a shard. Every shared engine needs it, because its terms have leases. */
   openLeaseRenewer?(shard: ShardSettings, timeoutMs: number): LeaseRenewer;
+  /** For a replicated store. @throws ConfigError */
+  openMemberSurvey?(shard: ShardSettings): MemberSurvey;
 }
 
 const ENGINES: Readonly<Record<ShardSettings['engine'], EngineRow>> = {
@@ -34,6 +38,7 @@ const ENGINES: Readonly<Record<ShardSettings['engine'], EngineRow>> = {
     checkSettings: readAccess,
     checkLimits: checkShardLimits,
     openLeaseRenewer: openEtcdLeaseRenewer,
+    openMemberSurvey: openEtcdMemberSurvey,
   },
   embedded: {
     ...EMBEDDED_ENGINE,

@@ -4,7 +4,6 @@ import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { parse } from 'yaml';
 import { ALERTS, alertsOf, THRESHOLDS } from '../../src/console/state/alerts.ts';
-import { problemsOf } from '../../src/console/state/problems.ts';
 import { FAULTS, HELD } from '../../src/console/state/rates.ts';
 import type { ProcessActivity, Cluster } from '../../src/protocol/responses.ts';
 import { CODES } from '../../src/platform/errors.ts';
@@ -32,12 +31,19 @@ const RULES = new Map(
 );
 
 describe('the rule files', () => {
-  /** problems.ts reports these from the routing table. */
-  const FROM_ROUTING = ['HoldfastShardWithoutOwner', 'HoldfastSlotsWithoutOwner', 'HoldfastYielded'];
+  /** The server reports these conditions as problems. */
+  const FROM_SERVER = [
+    'HoldfastProblem',
+    'HoldfastShardDown',
+    'HoldfastShardWithoutOwner',
+    'HoldfastSlotsWithoutOwner',
+    'HoldfastYielded',
+    'HoldfastCutOff',
+    'HoldfastCertificateExpiring',
+    'EtcdMemberDown',
+  ];
   /** The console does not receive their metrics. docs/guides/console.md lists them. */
   const NOT_VISIBLE = [
-    'EtcdMemberDown',
-    'HoldfastCutOff',
     'HoldfastEvictions',
     'HoldfastOutdatedProcess',
     'HoldfastStandbyBehind',
@@ -49,7 +55,6 @@ describe('the rule files', () => {
     'HoldfastSinkFailing',
     'HoldfastSinkLostMessages',
     'HoldfastArchiveOverdue',
-    'HoldfastCertificateExpiring',
     'HoldfastSecretNotReloaded',
     'DiskFull',
     'MemoryFull',
@@ -65,7 +70,6 @@ describe('the rule files', () => {
   /** What the console computes, in PromQL. If a rule changes, change alerts.ts and then this table. */
   const IMPLEMENTED: Readonly<Record<string, string>> = {
     HoldfastDown: 'up{job="holdfast"} == 0',
-    HoldfastShardDown: 'holdfast_shard_up == 0',
     HoldfastErrors: `job:holdfast_faults:ratio_rate5m > ${T.faultShare} and job:holdfast_faults:rate5m > ${T.faultsPerMinute} / 60`,
     HoldfastSlow: `job:holdfast_op_duration_seconds:p95_5m > ${T.latencyP95Ms / 1_000}`,
     HoldfastCommitsSlow: `job_shard:holdfast_commit_duration_seconds:p99_5m > ${T.commitP99Ms / 1_000}`,
@@ -93,7 +97,7 @@ describe('the rule files', () => {
 
   test('have no alert that the console overlooks, and the console has no other', () => {
     const alerts = [...RULES.values()].flatMap(({ alert }) => alert ?? []);
-    expect([...Object.keys(ALERTS), ...FROM_ROUTING, ...NOT_VISIBLE].sort()).toEqual(alerts.sort());
+    expect([...Object.keys(ALERTS), ...FROM_SERVER, ...NOT_VISIBLE].sort()).toEqual(alerts.sort());
   });
 
   test.each([...new Set([...Object.keys(ALERTS), ...Object.keys(IMPLEMENTED)])])('agree on %s', (name) => {
@@ -113,6 +117,7 @@ const CLUSTER: Cluster = {
   pending: { takeovers: 0, handovers: 0, copies: {}, states: {} },
   upgrade: { final: true },
   certificates: [],
+  problems: [],
   processes: [SELF],
   lost: [],
   gateways: [],
@@ -152,8 +157,8 @@ class Process {
     for (let i = 0; i < count; i++) this.counters.recordCommit(0, ms, 1);
   }
 
-  fill(bytesInUse: number, quotaBytes: number, noSpace = false): void {
-    this.counters.setSize(0, { bytes: 100, bytesInUse, quotaBytes, noSpace });
+  fill(bytesInUse: number, quotaBytes: number): void {
+    this.counters.setSize(0, { bytes: 100, bytesInUse, quotaBytes, noSpace: false });
   }
 
   pass(minutes: number): void {
@@ -178,7 +183,6 @@ type Change = (process: Process) => unknown;
 
 /** After 1,000 fast renewals: a change that just misses the condition, and a further one that meets it. */
 const CASES: readonly (readonly [alert: string, harmless: Change, harmful: Change])[] = [
-  ['HoldfastShardDown', () => {}, (p) => p.counters.setUp(0, false)],
   [
     'HoldfastErrors',
     (p) => p.respond(10, Kind.acquire, 1, 'moving'),
@@ -219,7 +223,6 @@ const CASES: readonly (readonly [alert: string, harmless: Change, harmful: Chang
     (p) => p.counters.setStoreUse(0, { ratio: 0.81, isFull: false }, true),
   ],
   ['EtcdDatabaseLarge', (p) => p.fill(40, 100), (p) => p.fill(41, 100)],
-  ['Shard s0 is full and accepts only deletions.', (p) => p.fill(99, 0), (p) => p.fill(1, 100, true)],
   [
     'Some requests are slow: P99 was 1.8 s in the last 5 minutes.',
     // Acquires can wait for their lock, so their durations say nothing about the service.
@@ -271,16 +274,6 @@ test('a silent process is reported', () => {
   };
   expect(alertsOf(cluster, { processes: [new Process().activity], missing: ['p2'] })).toEqual([
     { isBad: true, alert: 'HoldfastDown', text: 'The process at p2:1 does not respond.' },
-  ]);
-});
-
-test('slots without an owner name their alert, unless they are just changing owners', () => {
-  expect(problemsOf({ ...CLUSTER, slots: 11 }, undefined)).toEqual([
-    { isBad: false, text: expect.stringContaining('1 slot') },
-  ]);
-  const unowned = [{ slots: 1, forMs: 9_000, reason: 'down', detail: 'shard s0 is down' }];
-  expect(problemsOf({ ...CLUSTER, slots: 11, unowned }, undefined)).toMatchObject([
-    { alert: 'HoldfastSlotsWithoutOwner' },
   ]);
 });
 

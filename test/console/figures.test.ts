@@ -1,8 +1,8 @@
 /** Tests what the console computes from the service's responses. */
 import { expect, test } from 'vitest';
-import type { ProcessActivity, Cluster } from '../../src/protocol/responses.ts';
+import type { ProcessActivity } from '../../src/protocol/responses.ts';
 import { groupsOf, legendOf, levelOf } from '../../src/console/state/heat.ts';
-import { problemsOf } from '../../src/console/state/problems.ts';
+import { problemsOf, shardsDown } from '../../src/console/state/problems.ts';
 import { coveringLoader } from '../../src/console/state/ranges.ts';
 import { percentile, ratesBetween } from '../../src/console/state/rates.ts';
 import { bytes, duration, latency, percent, rate } from '../../src/console/format.ts';
@@ -60,41 +60,28 @@ test('percentiles', () => {
   expect(percentile([1, 2], [0, 0, 9], 0.5)).toBe(2);
 });
 
-test('problems are described in sentences, most serious first', () => {
-  const process = { id: 'p1', address: 'a:1', version: '1', self: true };
-  const up = { name: 's0', engine: 'etcd', weight: 1, state: 'up', slots: 10, owners: [] } as const;
-  const cluster: Cluster = {
-    process: { ...process, role: 'owner', lanes: 1 },
-    pending: { takeovers: 0, handovers: 0, copies: {}, states: {} },
-    upgrade: { final: true },
-    certificates: [],
-    processes: [process],
-    lost: [],
-    gateways: [],
-    unowned: [],
-    slots: 10,
-    shards: [up],
-  };
-  expect(problemsOf(cluster, ratesBetween(LAST, [BEFORE]))).toEqual([]);
-  const owners = [{ address: 'a:2', lane: 0, standby: null, state: 'leaving', slots: 3 }];
-  const down = { ...up, state: 'down', detail: 'connection refused', slots: 9, owners } as const;
-  const other = { ...process, self: false, address: 'a:2', link: 'waiting' };
-  const found = problemsOf(
-    {
-      ...cluster,
-      shards: [down],
-      processes: [process, other],
-      unowned: [{ slots: 1, forMs: 9_000, reason: 'down', detail: 'down' }],
-    },
-    ratesBetween(LAST, [NOW]),
+test("the server's problems are shown as they are, beside failing requests", () => {
+  const problems = [
+    { code: 'shard_down', severity: 'bad', subject: 's0', message: 'Down here.' },
+    { code: 'shard_down', severity: 'bad', subject: 's1', message: 'Down elsewhere.' },
+    { code: 'of_a_later_version', severity: 'notice', subject: 's0', message: 'New.' },
+  ] as const;
+  expect(problemsOf({ problems: [] }, ratesBetween(LAST, [BEFORE]))).toEqual([]);
+  expect(problemsOf({ problems }, ratesBetween(LAST, [NOW])).map(({ isBad, text }) => [isBad, text])).toEqual(
+    [
+      [true, 'Down here.'],
+      [true, 'Down elsewhere.'],
+      [false, 'New.'],
+      [true, '3 requests per second fail, most of them with shard_unavailable.'],
+    ],
   );
-  expect(found.map(({ text }) => text.split(/[.:]/)[0])).toEqual([
-    "Shard s0 can't be used",
-    'No owner for 9 s',
-    'This process cannot reach the process at a',
-    '3 requests per second fail, most of them with shard_unavailable',
-    'The process at a',
-  ]);
+  const shard = { name: 's0', engine: 'etcd', weight: 1, state: 'down', slots: 10, owners: [] } as const;
+  const shards = [shard, { ...shard, name: 's1', state: 'up' } as const];
+  expect(shardsDown({ shards, problems })).toMatchObject([{ text: 'Down here.' }]);
+});
+
+test('a server that reports no problems because it is too old is not healthy', () => {
+  expect(problemsOf({})).toMatchObject([{ text: expect.stringContaining('too old') }]);
 });
 
 test('the heat map groups names by prefix', () => {

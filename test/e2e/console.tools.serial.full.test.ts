@@ -294,7 +294,7 @@ test('the overview lists the gateways', async ({ skip }) => {
   const page = await openPage('');
   const headers = { authorization: `Bearer ${keys.reader.key}` };
   const cluster = (await (await fetch(`${server.url}/v1/cluster`, { headers })).json()) as object;
-  const gateways = [{ id: 'g', address: 'gateway-1:7420', version: '9.9.9' }];
+  const gateways = [{ id: 'g', address: 'gateway-1:7420', version: '9.9.9', state: 'serving' }];
   await page.route('**/v1/cluster', (route) => route.fulfill({ json: { ...cluster, gateways } }));
   await signIn(page, keys.reader);
   await page.getByRole('table', { name: 'Gateways' }).getByText('gateway-1:7420').waitFor();

@@ -71,6 +71,18 @@ groups:
           summary: etcd {{ $labels.instance }} of shard {{ $labels.shard }} is not responding
           description: A shard of three members works with two. If one more fails, it stops.
           runbook: docs/operating/alerts.md#etcdmemberdown
+      - alert: HoldfastProblem
+        # The codes that are left out have alerts of their own.
+        expr: >-
+          max by (job, code) (holdfast_problems{severity="bad",
+          code!~"owner_lost|owner_isolated|cut_off|shard_down|shard_degraded|slots_.*"}) > 0
+        for: 1m
+        keep_firing_for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: The cluster has the problem {{ $labels.code }}
+          description: holdfast status names its subject and the next step. One more failure may stop the locks.
+          runbook: docs/operating/alerts.md#holdfastproblem
 
   - name: holdfast-warning
     rules:

@@ -1,6 +1,7 @@
 /** This process's view of its cluster: the response bodies of `/v1/cluster` and `/readyz`. */
 import type { GatewayList } from '../../cluster/gateway/directory.ts';
 import type { Routing } from '../../cluster/routing/routing.ts';
+import { NOBODY } from '../../cluster/routing/local-ownership.ts';
 import type { OwnerShare } from '../../cluster/routing/owner-shares.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { failureTimes } from '../../platform/failure-times.ts';
@@ -14,13 +15,17 @@ import type { HealthMonitor } from './monitor.ts';
 import type { ShardsPlan } from '../../storage/slots/shards-plan.ts';
 import { PendingWork } from './pending-work.ts';
 import type { ResourceUse } from '../../platform/metrics/activity-fields.ts';
-import type { Cluster, Owner, Process, Shard } from '../../protocol/responses.ts';
+import type { Cluster, ClusterProblem, Owner, Process, Shard } from '../../protocol/responses.ts';
+import type { Diagnosis } from './diagnosis.ts';
+import { merged } from './problems.ts';
 import { readinessBody, startingDetail } from './readiness.ts';
+import { problemsIn, type View } from './view-problems.ts';
 
 type Access = Pick<HealthMonitor, 'cutOff' | 'isConnecting' | 'update'> & {
   readonly lost: Pick<LostOwners, 'list'>;
 };
 
+const NO_GATEWAYS: GatewayList = { gateways: [] };
 const NO_OWNER = 'this gateway is waiting for an owner to start';
 
 export class ClusterView {
@@ -29,6 +34,10 @@ export class ClusterView {
   upgradeDetail: () => string | undefined = () => undefined;
   /** When each certificate in use expires, in ms since the epoch. */
   expiries: () => readonly (readonly [name: string, ms: number])[] = () => [];
+  /** How many slots a paused move has yet to move. */
+  pausedMoves: () => number = () => 0;
+  /** Undefined in the simulation, which has no use for it. */
+  diagnosis: Diagnosis | undefined;
   readonly pending: PendingWork;
   private readonly identity: ProcessIdentity;
   /** The list may grow. A shard with an empty name has been removed. */
@@ -150,7 +159,28 @@ export class ClusterView {
     };
   }
 
-  report(gateways: GatewayList = { gateways: [] }): string {
+  report(gateways: GatewayList = NO_GATEWAYS): string {
+    const view = this.view(gateways);
+    return JSON.stringify({ ...view, problems: this.problems(view) } satisfies Cluster);
+  }
+
+  problems(view = this.view(NO_GATEWAYS)): ClusterProblem[] {
+    const { routing } = this;
+    let orphaned = 0;
+    for (let slot = 0; slot < routing.slots; slot++) {
+      const term = routing.map.at(slot);
+      // A worker of this process serves its new slots before the map shows that.
+      if (term !== undefined && term.info === undefined && routing.workerOf(slot) === NOBODY) orphaned++;
+    }
+    const counts = { orphaned, paused: this.pausedMoves() };
+    return merged([...(this.diagnosis?.problems() ?? []), ...problemsIn(view, counts)]);
+  }
+
+  shardStates(): Pick<Shard, 'name' | 'state' | 'detail'>[] {
+    return this.names.map((name) => ({ name, state: this.stateOf(name), detail: this.detailOf(name) }));
+  }
+
+  private view(list: GatewayList): View {
     const shares = this.routing.shares();
     const shards = this.shards.flatMap(({ name, engine, weight }, i) => {
       if (name === '') return [];
@@ -167,11 +197,13 @@ export class ClusterView {
     });
     const { id, address, version, commit, region, isGateway } = this.identity;
     const role = isGateway ? 'gateway' : 'owner';
-    return JSON.stringify({
+    const stateOfGateway = this.diagnosis?.gatewayStates();
+    return {
       process: { id, address, version, commit, region, role, lanes: this.workers },
       processes: this.processes(),
       lost: this.access.lost.list(),
-      ...gateways,
+      ...list,
+      gateways: list.gateways.map((one) => ({ ...one, state: stateOfGateway?.(one.id) ?? 'unknown' })),
       slots: this.routing.slots,
       shards,
       unowned: this.routing.unowned.groups,
@@ -179,7 +211,7 @@ export class ClusterView {
       pending: this.pending.report(),
       upgrade: { final: this.routing.upgrade.isFinal, detail: this.upgradeDetail() },
       cutOff: this.access.cutOff?.reason,
-    } satisfies Cluster);
+    };
   }
 
   private get names(): string[] {

@@ -83,6 +83,11 @@ export class HealthMonitor {
     return (this.knownMembers ??= membersOf(routing.map, identity, shards, this.unreadable));
   }
 
+  /** Whether the process has a link to this one. A silent link closes within seconds. */
+  isLinkedFrom(process: string): boolean {
+    return this.context.inbound.openSocketOf(process) !== undefined;
+  }
+
   termsChanged(): void {
     const { routing, shards } = this.context;
     this.ownersChanged();

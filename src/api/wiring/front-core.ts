@@ -215,6 +215,7 @@ export class FrontCore {
       peers: this.inbound,
       ownReport: this.ownReport,
       activity,
+      findings: (call) => this.cluster.diagnosis?.serve(call),
       peerWants: (process, slots) => this.demand.update(process, slots),
       log,
     };
@@ -367,6 +368,7 @@ export class FrontCore {
     this.routing.sweep(now, stalls.stalledMs);
     this.peers.sweep(now, stalls.stalledMs);
     this.updateHealth(stalls.ranMs);
+    this.cluster.diagnosis?.sweep(now, { isLeaving: this.restriction !== undefined });
     if (this.sweeps++ % CONNECTION_SWEEP_EVERY !== 0) return;
     this.connections.sweep(now, now - requestTimeoutMs - WEDGED_MS);
     if (now - this.leavingSince >= requestTimeoutMs) this.connections.closeTurnedAway();

@@ -365,7 +365,7 @@ function addStatus(program: Command): void {
   clientCommand(
     program,
     'status',
-    'show the processes and shards; exit with 1 if a process is lost, a shard is down or a slot has no owner',
+    'show the processes, shards and problems of the cluster; exit with 1 if a problem is bad',
     'holdfast status\nholdfast status --json | jq .problems',
   ).action((flags: ServiceFlags) => respond(flags, async () => (await import('./status.ts')).status(flags)));
 }

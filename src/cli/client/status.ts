@@ -1,19 +1,18 @@
-/** `holdfast status`: the processes and shards as one server sees them, and what is wrong with them. */
+/** `holdfast status`: the processes and shards as one server sees them, and the problems that it reports. */
 import { HoldfastError } from '../../client/index.ts';
-import type { Cluster, ProcessName, Shard } from '../../protocol/responses.ts';
-import { EXPIRY_WARNING_MS } from './expiry.ts';
+import type { Cluster, ClusterProblem, ProcessName, Shard } from '../../protocol/responses.ts';
 import { type Row, writeJson, writeTable } from './output.ts';
 import { clusterReader } from './read-lock.ts';
 import { withinRateLimit } from './retries.ts';
 import { noticeLine, type ServiceFlags } from './service.ts';
 import { printable } from './text.ts';
 
-const TOO_OLD = 'The server is too old for holdfast status: upgrade it to 0.14.0 or later';
+const TOO_OLD = 'The server is too old for this holdfast status, because it reports no problems: upgrade it';
 
 interface ProcessStatus extends Pick<ProcessName, 'address' | 'region' | 'version'> {
   readonly role: 'owner' | 'gateway';
   readonly slots: number;
-  /** `serving`, `leaving`, `isolated`, `unreachable` or `lost`. */
+  /** `serving`, `leaving`, `isolated`, `unreachable` or `lost`; for a gateway also `cut_off` or `unknown`. */
   readonly state: string;
 }
 
@@ -21,15 +20,15 @@ export interface Status {
   readonly processes: readonly ProcessStatus[];
   readonly shards: readonly Omit<Shard, 'owners' | 'weight'>[];
   readonly upgrade: Cluster['upgrade'];
-  /** One sentence for each reason to exit with 1. */
-  readonly problems: readonly string[];
+  /** The reasons to exit with 1. */
+  readonly problems: readonly ClusterProblem[];
 }
 
 /** Returns the exit code. */
 export async function status(flags: ServiceFlags): Promise<number> {
   const read = clusterReader(flags);
   const cluster = await withinRateLimit(() => read<Cluster>('/v1/cluster'));
-  if (cluster.lost === undefined) throw new HoldfastError('server_too_old', TOO_OLD);
+  if (cluster.problems === undefined) throw new HoldfastError('server_too_old', TOO_OLD);
   const report = statusOf(cluster);
   if (flags.json) writeJson(report);
   else writeText(report);
@@ -37,19 +36,9 @@ export async function status(flags: ServiceFlags): Promise<number> {
     const notice = `the list of gateways may be incomplete: ${printable(cluster.gatewaysDetail)}`;
     process.stderr.write(noticeLine(notice, flags.json));
   }
-  for (const notice of expiryNotices(cluster, Date.now()))
-    process.stderr.write(noticeLine(printable(notice), flags.json));
+  for (const { severity, message } of cluster.problems)
+    if (severity !== 'bad') process.stderr.write(noticeLine(printable(message), flags.json));
   return report.problems.length === 0 ? 0 : 1;
-}
-
-/** These are no problems, because some certificates are renewed every few days. */
-function expiryNotices({ process, certificates }: Cluster, now: number): string[] {
-  return certificates
-    .filter(({ expiresAt }) => Date.parse(expiresAt) < now + EXPIRY_WARNING_MS)
-    .map(
-      ({ name, expiresAt }) =>
-        `renew the certificate "${name}" of ${process.address}, which is valid until ${expiresAt}`,
-    );
 }
 
 export function statusOf(cluster: Cluster): Status {
@@ -59,7 +48,7 @@ export function statusOf(cluster: Cluster): Status {
       return { name, engine, slots, state, detail };
     }),
     upgrade: cluster.upgrade,
-    problems: problemsOf(cluster),
+    problems: cluster.problems.filter(({ severity }) => severity === 'bad'),
   };
 }
 
@@ -82,23 +71,7 @@ function processesOf({ processes, lost, gateways, shards, pending }: Cluster): P
     });
   return [...owners, ...lost.map((one) => rowOf(one, 'owner', 'lost'))]
     .sort((a, b) => a.address.localeCompare(b.address, 'en', { numeric: true }))
-    .concat(gateways.map((one) => rowOf(one, 'gateway', 'serving')));
-}
-
-function problemsOf({ process, lost, shards, unowned, pending, cutOff }: Cluster): string[] {
-  const problems = [
-    ...lost.map(({ address, at }) => `process ${address} was lost at ${at}`),
-    ...shards
-      .filter(({ state }) => state === 'down' || state === 'unknown')
-      .map(({ name, state }) => `shard ${name} ${state === 'down' ? 'is down' : 'has not responded yet'}`),
-    ...unowned.map(({ slots, detail }) => `${slots} slots have no owner: ${detail}`),
-  ];
-  // `unowned` lists slots only once a failover should be over.
-  const recent = pending.takeovers - unowned.reduce((sum, { slots }) => sum + slots, 0);
-  if (recent > 0) problems.push(`${recent} slots are waiting for a new owner`);
-  if (cutOff !== undefined)
-    problems.push(`${process.address} is cut off, so its report may be outdated: ${cutOff}`);
-  return problems;
+    .concat(gateways.map((one) => rowOf(one, 'gateway', one.state)));
 }
 
 function writeText({ processes, shards, upgrade, problems }: Status): void {
@@ -117,5 +90,5 @@ function writeText({ processes, shards, upgrade, problems }: Status): void {
   });
   const cause = upgrade.detail === undefined ? '.' : `: ${printable(upgrade.detail)}`;
   process.stdout.write(`\nThe upgrade is ${upgrade.final ? 'final.' : `not final${cause}`}\n`);
-  for (const problem of problems) process.stderr.write(noticeLine(printable(problem)));
+  for (const { message } of problems) process.stderr.write(noticeLine(`problem: ${printable(message)}`));
 }

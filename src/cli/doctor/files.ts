@@ -7,10 +7,9 @@ import { hasByteOrderMark } from '../../platform/config/secret.ts';
 import type { Settings } from '../../platform/config/settings.ts';
 import { readShardsFile, type ShardSettings, type ShardsFile } from '../../platform/config/shards.ts';
 import { Check, type Finding } from '../../platform/finding.ts';
-import { validityOf } from '../../platform/secrets/validity.ts';
+import { EXPIRY_WARNING_MS, validityOf } from '../../platform/secrets/validity.ts';
 import { defaultShardsOfServer } from '../../storage/default-shards.ts';
 import { maintenanceOf } from '../../storage/maintenance-engines.ts';
-import { EXPIRY_WARNING_MS } from '../client/expiry.ts';
 import { checkLimits } from './limits.ts';
 import type { Setup } from './setup.ts';
 

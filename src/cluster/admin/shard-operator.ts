@@ -59,6 +59,7 @@ import {
   obstacles,
   plannedMoves,
   slotsChangedBy,
+  slotsToMoveOf,
 } from './shards-report.ts';
 import { whyPublishersNeed } from './unpublished-trail.ts';
 
@@ -131,11 +132,7 @@ export class ShardOperator {
     const { cluster, list, routing } = this.dependencies;
     const { plan, current } = list;
     const slotShards = slotShardsOf(list, routing);
-    const moves =
-      plan.version === 0 ? [] : plannedMoves(slotShards, weightedShards(plan.shards, plan.places));
-    // While another process moves a slot, this process briefly sees it in no shard.
-    const unknown = plan.version === 0 ? 0 : countOf(slotShards, undefined);
-    const slotsToMove = unknown + sum(moves, ({ slots }) => slots);
+    const slotsToMove = slotsToMoveOf(list, routing, slotShards);
     const shards = current.map(({ name, engine, weight }): ShardReport => {
       return { name, engine, weight, slots: countOf(slotShards, name) };
     });

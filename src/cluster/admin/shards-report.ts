@@ -57,6 +57,22 @@ export function plannedMoves(
   return [...moves.values()].sort((a, b) => (a.from + a.to < b.from + b.to ? -1 : 1));
 }
 
+/** Counts the slots that are not yet in their target shard. */
+export function slotsToMoveOf({ names, plan }: ShardList, routing: Routing, slotShards: SlotShards): number {
+  if (plan.version === 0) return 0;
+  const targets = new TargetShards();
+  targets.update({ shards: weightedShards(plan.shards, plan.places), movesPerSecond: 1 }, 0);
+  let count = 0;
+  for (const [slot, shard] of slotShards) {
+    const target = targets.shardFor(slot);
+    // While another process moves a slot, this one briefly sees it in no shard. It also sees none in a shard that has
+    // been down since its start.
+    const mayBeThere = shard === undefined && routing.map.isShardDown[names.indexOf(target)] === true;
+    if (shard !== target && !mayBeThere) count++;
+  }
+  return count;
+}
+
 /** Counts the slots that the last change of weights assigned to another shard. */
 export function slotsChangedBy({ shards, places, before }: ShardsPlan, slotShards: SlotShards): number {
   const [old, current] = [new TargetShards(), new TargetShards()];

@@ -7,7 +7,7 @@ import { alertsOf } from '../state/alerts.ts';
 import { useCluster } from '../state/cluster.ts';
 import { findJobs, hasFailures } from '../state/jobs.ts';
 import { type Live, useLive } from '../state/live.ts';
-import { ofShard, type Problem, problemsOf } from '../state/problems.ts';
+import { type Problem, problemsOf, shardsDown } from '../state/problems.ts';
 import type { Rates } from '../state/rates.ts';
 
 const JOBS_EVERY_MS = 30_000;
@@ -55,7 +55,7 @@ export function Health({ cluster, activity, rates }: HealthProps) {
       No problem found: {counted(processes.length, 'process responds', 'processes respond')},{' '}
       {counted(shards.length, 'shard is', 'shards are')} up, and all {count(slots)} slots have an owner.{' '}
       {hasAllJobs && 'None of your jobs has failed in the last 24 hours. '}
-      Not checked: {!hasAllJobs && 'jobs, '}etcd members, certificates and the audit sink.
+      Not checked: {!hasAllJobs && 'jobs, '}the audit sink and the machines.
     </p>
   );
 }
@@ -63,8 +63,7 @@ export function Health({ cluster, activity, rates }: HealthProps) {
 /** For the pages other than the overview, whose data a shard that is down makes incomplete. */
 export function ShardsDown() {
   const { value, rejection } = useCluster();
-  const down = rejection ? [] : (value?.shards.filter(({ state }) => state === 'down') ?? []);
-  return <Problems problems={down.flatMap(ofShard)} />;
+  return <Problems problems={value && !rejection ? shardsDown(value) : []} />;
 }
 
 function Problems({ problems }: { readonly problems: readonly Problem[] }) {
@@ -73,9 +72,10 @@ function Problems({ problems }: { readonly problems: readonly Problem[] }) {
     <ul class="problems" aria-label="What is wrong">
       {problems
         .toSorted((a, b) => Number(b.isBad) - Number(a.isBad))
-        .map(({ isBad, text, alert }) => (
+        .map(({ isBad, text, alert, code }) => (
           <li key={text} class={isBad ? 'state bad' : 'state warn'}>
             <span>{text}</span> {alert && <code title="The alert with this condition">{alert}</code>}
+            {code && <code title="The code of this problem">{code}</code>}
           </li>
         ))}
     </ul>

@@ -116,12 +116,12 @@ function Gateways({ cluster: { process, gateways } }: { readonly cluster: Cluste
   if (gateways.length === 0) return null;
   return (
     <Table caption="Gateways" columns={['Address', 'State', 'Version']}>
-      {gateways.map(({ id, address, version }) => (
+      {gateways.map(({ id, address, version, state }) => (
         <tr key={id}>
           <th scope="row">
             <Name text={address} />
           </th>
-          <td>{id === process.id ? 'serves this page' : 'running'}</td>
+          <td>{id === process.id ? 'serves this page' : state}</td>
           <td>{version}</td>
         </tr>
       ))}

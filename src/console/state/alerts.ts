@@ -112,19 +112,12 @@ function shedCallers({ processes }: Facts): string {
 
 const LATELY = `in the last ${THRESHOLDS.windowMs / 60_000} minutes`;
 
-/** By the alert's name. problems.ts reports what the serving process itself sees of shards, slots and links. */
+/** By the alert's name. The server itself reports the problems of processes, shards, slots and certificates. */
 export const ALERTS: Readonly<Record<string, Alert>> = {
   HoldfastDown: critical(({ cluster, missing }) =>
     cluster.processes
       .filter(({ id, link }) => missing.includes(id) && link === 'up')
       .map(({ address }) => `The process at ${address} does not respond.`),
-  ),
-  HoldfastShardDown: critical(
-    perShard((facts, shard) => {
-      if (facts.cluster.shards.some(({ name, state }) => name === shard && state !== 'up')) return false;
-      const where = facts.where((activity) => shardIn(activity, shard)?.up === false);
-      return where && `Shard ${shard} cannot be reached from ${where}.`;
-    }),
   ),
   HoldfastErrors: critical((facts) => {
     const faults = sum(FAULTS.map((code) => facts.errorRate(code)));
@@ -253,10 +246,6 @@ export function alertsOf(cluster: Cluster, activity: ClusterActivity, p99Now = 0
   const found: Problem[] = Object.entries(ALERTS).flatMap(([alert, { severity, check }]) =>
     check(facts).flatMap((text) => (text ? { isBad: severity === 'critical', text, alert } : [])),
   );
-  for (const { name } of cluster.shards) {
-    if (sizeOf(facts.processes, name)?.noSpace)
-      found.push({ isBad: true, text: `Shard ${name} is full and accepts only deletions.` });
-  }
   if (found.some(({ alert }) => alert === 'HoldfastSlow')) return found;
   const p99 = facts.percentileMs(0.99, ({ latencies }) => latencies);
   if (p99 > NOTABLE_P99_MS)

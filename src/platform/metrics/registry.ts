@@ -18,6 +18,7 @@ import {
   type WorkerCounters,
 } from './counters.ts';
 import { addOverloadMetrics, type OverloadState } from './overload.ts';
+import { addProblemMetrics, type ProblemSources } from './problems.ts';
 import { addSecretMetrics } from './secrets.ts';
 import { addSpaceMetrics, resourceUses } from './space.ts';
 import { GENERAL_PATH_HELP, Reason } from './general-path.ts';
@@ -86,6 +87,7 @@ export interface MetricsSources {
   readonly balancing?: Readonly<Record<'moveRequests' | 'httpCloses' | 'errors', number>>;
   readonly overload?: () => OverloadState;
   readonly secrets?: SecretWatcher;
+  readonly problems?: ProblemSources;
   /** Undefined if the process has no cache. */
   readonly cache?: (() => CacheCounts) | undefined;
   /** Undefined if the process has no audit trail. */
@@ -135,6 +137,7 @@ export class Metrics {
     );
     if (sources.overload !== undefined) addOverloadMetrics(this.registry, sources.overload);
     if (sources.secrets !== undefined) addSecretMetrics(this.registry, sources.secrets);
+    if (sources.problems !== undefined) addProblemMetrics(this.registry, sources.problems);
     if (sources.cache !== undefined) this.addCache(sources.cache);
     if (sources.audit !== undefined) addAuditMetrics(this.registry, sources.audit);
     if (sources.spansDropped !== undefined)

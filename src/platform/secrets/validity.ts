@@ -3,6 +3,12 @@ import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { PEM_CERTIFICATES } from '../config/certificate.ts';
 
 /**
+ * How long before an expiry the server and `holdfast doctor` warn. Automatic renewal usually happens 30 days before it,
+ * so less means that the renewal has failed.
+ */
+export const EXPIRY_WARNING_MS = 21 * 86_400_000;
+
+/**
  * A chain needs all its certificates. A bundle of CAs needs only one, and may keep old ones.
  *
  * @returns ms since the epoch

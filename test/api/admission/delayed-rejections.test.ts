@@ -64,7 +64,8 @@ test('a batch without room gets its rejection from there, and a stop ends the de
   const stop = vi.spyOn(overload.delayedRejections, 'stop');
   const body = { ops: [{ op: 'get', name: 'a' }] };
   const response = call(rig, 'POST', '/v1/batch', body);
-  const [batch, respond] = await until(() => add.mock.lastCall!);
+  await until(() => add.mock.calls.length > 0);
+  const [[batch, respond]] = add.mock.calls;
   expect(batch.bytes).toBe(JSON.stringify(body).length);
   respond();
   expect((await response).body.code).toBe('overloaded');

@@ -111,7 +111,8 @@ test.each([
 test('only probes and changes of the shards have no queue', () => {
   const routesOf = (bound: Bound): Route[] => boundBy(bound).map((id) => ROUTES[id]);
   expect(routesOf('constant').filter(({ isOpen }) => !isOpen)).toEqual([]);
-  for (const { method, path } of routesOf('operator')) expect(`${method} ${path}`).toMatch('POST /v1/shards/');
+  for (const { method, path } of routesOf('operator'))
+    expect(`${method} ${path}`).toMatch('POST /v1/shards/');
 });
 
 test('the generated floods use every route that an application or a dashboard may call', () => {

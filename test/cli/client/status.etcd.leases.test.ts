@@ -1,4 +1,4 @@
-/** `holdfast status` and `lost` in `/v1/cluster`, with real processes. The tests build on each other. */
+/** `holdfast status` and the problems in `/v1/cluster`, with real processes. The tests build on each other. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Cluster } from '../../../harness/servers/cluster.ts';
 import { PATIENT_SERVER } from '../../../harness/servers/failure-timeout.ts';
@@ -38,10 +38,19 @@ describe.skipIf(etcdMissing)('holdfast status', () => {
     }
   }
 
+  /** Waits until the first process and the gateway both report exactly these codes. */
+  async function expectProblems(codes: readonly string[]): Promise<void> {
+    for (const { url } of [first, gateway])
+      await until(async () => {
+        const { problems } = (await (await fetch(`${url}/v1/cluster`)).json()) as any;
+        expect(problems.map(({ code }: any) => code)).toEqual(codes);
+      }, POLLED);
+  }
+
   beforeAll(async () => {
     cluster = await Cluster.inTemporaryFolder('status');
-    await cluster.startShards(1);
-    const options = { env: PATIENT_SERVER, args: ['--workers', '1'] };
+    await cluster.startShards(1, { members: 3 });
+    const options = { env: PATIENT_SERVER, args: ['--workers', '1', '--expect-owners', '2'] };
     [first, second] = (await cluster.startProcesses(2, options)).places;
     gateway = cluster.stopLater(first.sibling('gateway', (await freePorts(1))[0]));
     await gateway.start('--role', 'gateway');
@@ -51,6 +60,7 @@ describe.skipIf(etcdMissing)('holdfast status', () => {
 
   it('lists the processes, the shards and the upgrade', async () => {
     await expectView(2, []);
+    await expectProblems([]);
     const { code, stdout, stderr } = await status(gateway);
     expect([code, stderr]).toEqual([0, '']);
     const owner = ({ address }: ManagedProcess) =>
@@ -66,12 +76,30 @@ describe.skipIf(etcdMissing)('holdfast status', () => {
     ]);
   });
 
+  it('exits with 1 while a member of etcd is down, also at a gateway, which asks no member', async () => {
+    const [member] = cluster.shards[0].members;
+    await member.kill();
+    await expectProblems(['member_down']);
+    const stderr = expect.stringMatching(
+      /^holdfast: problem: The etcd member .* of shard s0 is down.*refused/,
+    );
+    expect(await status(gateway)).toMatchObject({ code: 1, stderr });
+    const metrics = await (await fetch(`${gateway.url}/metrics`)).text();
+    expect(metrics).toContain('holdfast_problems{code="member_down",severity="bad"} 1');
+    await member.start();
+    await expectProblems([]);
+    expect((await status(first)).stdout).toContain(`${gateway.address}\tgateway\t-\t${VERSION}\t0\tserving`);
+  });
+
   it('exits with 1 after a crash, although the slots have a new owner', async () => {
     await second.kill();
     await expectView(1, [second]);
     const { code, stdout } = await status(first, '--json');
     const { processes, problems } = JSON.parse(stdout);
-    expect([code, problems]).toEqual([1, [expect.stringContaining(`${second.address} was lost at 20`)]]);
+    expect([code, problems]).toEqual([
+      1,
+      [expect.objectContaining({ code: 'owner_lost', subject: second.address })],
+    ]);
     expect(processes).toContainEqual(expect.objectContaining({ address: second.address, state: 'lost' }));
   });
 
@@ -80,12 +108,13 @@ describe.skipIf(etcdMissing)('holdfast status', () => {
     await expectView(2, []);
     await second.stop();
     await expectView(1, []);
-    expect((await status(first)).code).toBe(0);
+    const stderr = expect.stringContaining('holdfast: The cluster has 1 slot owner instead of 2.');
+    expect(await status(first)).toMatchObject({ code: 0, stderr });
   });
 
   it('exits with 1 while a shard is down', async () => {
-    await cluster.shards[0].members[0].kill();
-    const stderr = expect.stringContaining('holdfast: shard s0 is down\n');
+    await Promise.all(cluster.shards[0].members.map((member) => member.kill()));
+    const stderr = expect.stringContaining("holdfast: problem: Shard s0 can't be used");
     await until(async () => expect(await status(first)).toMatchObject({ code: 1, stderr }), POLLED);
   });
 });

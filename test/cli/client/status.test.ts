@@ -15,6 +15,7 @@ const CLUSTER: Cluster = {
   pending: { takeovers: 0, handovers: 0, copies: {}, states: {} },
   upgrade: { final: true },
   certificates: [],
+  problems: [],
 };
 
 test('each process has one row and one state', () => {
@@ -22,19 +23,20 @@ test('each process has one row and one state', () => {
   const { processes } = statusOf({
     ...CLUSTER,
     processes: [...CLUSTER.processes, peer('b', 'waiting'), peer('c', 'up'), peer('d', 'waiting')],
+    gateways: [{ ...named('g'), state: 'cut_off' }],
     lost: [{ ...named('d'), at: '2027-01-01T00:00:00.000Z' }],
     pending: { ...CLUSTER.pending, states: { c: 'isolated' } },
   });
-  expect(processes.map(({ state }) => state)).toEqual(['serving', 'unreachable', 'isolated', 'lost']);
+  expect(processes.map(({ state }) => state)).toEqual([
+    'serving',
+    'unreachable',
+    'isolated',
+    'lost',
+    'cut_off',
+  ]);
 });
 
-test('slots without an owner are a problem from the first moment, and count once', () => {
-  const pending = { ...CLUSTER.pending, takeovers: 5 };
-  expect(statusOf({ ...CLUSTER, pending }).problems).toEqual(['5 slots are waiting for a new owner']);
-  const unowned = [{ slots: 5, forMs: 20_000, reason: 'shard', detail: 'no quorum' }];
-  expect(statusOf({ ...CLUSTER, pending, unowned }).problems).toEqual(['5 slots have no owner: no quorum']);
-});
-
-test('the report of a process that is cut off is never all clear', () => {
-  expect(statusOf({ ...CLUSTER, cutOff: 'no peer responds' }).problems).toHaveLength(1);
+test("the server's bad problems are the reasons to exit with 1, whatever their codes", () => {
+  const bad = { code: 'of_a_later_version', severity: 'bad', subject: 'a:1', message: 'Wrong.' } as const;
+  expect(statusOf({ ...CLUSTER, problems: [bad, { ...bad, severity: 'notice' }] }).problems).toEqual([bad]);
 });

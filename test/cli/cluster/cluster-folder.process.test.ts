@@ -168,7 +168,7 @@ it('gives the commands all that they need in admin.env, and status warns before 
   expect(await run(['wait'])).toMatchObject(succeeded);
   expect(await run(['status'])).toMatchObject({
     code: 0,
-    stderr: expect.stringContaining('renew the certificate "server"'),
+    stderr: expect.stringContaining('The certificate "server" of'),
   });
   expect(await run(['acquire', 'a'], { HOLDFAST_CA: readFileSync(ca, 'utf8') })).toMatchObject(succeeded);
   const load = 'load --rate 20 --seconds 1 --warmup 0 --processes 2 --ca'.split(' ');

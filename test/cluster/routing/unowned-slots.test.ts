@@ -1,11 +1,9 @@
 /**
- * Slots that stay without an owner are reported with their cause: in the log, `/readyz`, `/v1/cluster`
- * and the console.
+ * Slots that stay without an owner are reported with their cause: in the log, `/readyz` and `/v1/cluster`.
  */
 import { expect, it } from 'vitest';
 import { Collector } from '../../../src/worker/channel/pool/collector.ts';
 import { systemClock } from '../../../src/platform/clock.ts';
-import { problemsOf } from '../../../src/console/state/problems.ts';
 import { ClusterView } from '../../../src/api/health/cluster.ts';
 import { Outages } from '../../../src/cluster/routing/outages.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
@@ -50,7 +48,7 @@ function start() {
     report,
     unowned: routing.unowned,
     readiness: () => JSON.parse(view.readiness().body),
-    problems: () => problemsOf(JSON.parse(view.report()), undefined).map(({ text }) => text),
+    problems: () => view.problems().map(({ code, message }) => `${code}: ${message}`),
     pass(ms: number, stepMs = 100): void {
       for (const end = now + ms; now < end;) {
         stalls.tick((now += stepMs));
@@ -90,6 +88,16 @@ it('reports nothing for failovers, however many follow each other', () => {
   expect(process.readiness()).not.toHaveProperty('unowned');
 });
 
+it('calls a failover bad from its first moment, but not a slot that is in no shard for a moment', () => {
+  const process = start();
+  process.serve('s0');
+  expect(process.problems()).toEqual([expect.stringMatching(/^slots_changing_owner: .* 4 slots/)]);
+  process.take('s1', 'other');
+  expect(process.problems()).toEqual([]);
+  process.endTerms('s1');
+  expect(process.problems()).toEqual([expect.stringMatching(/^slots_in_failover: .* 4 slots/)]);
+});
+
 it('does not count the time for which the process was paused', () => {
   const process = start();
   process.pass(1_000);
@@ -108,7 +116,9 @@ it('reports slots that nobody takes over, once a minute, until they are served',
     expect.stringMatching(`^error: 4 of 8 slots have had no owner for 10 s.*${reason}`),
   ]);
   expect(process.readiness()).toMatchObject({ ready: true, unowned: [{ shard: 's1', slots: 4, reason }] });
-  expect(process.problems()).toEqual([`No owner for 10 s: requests for 4 slots fail. Cause: ${reason}.`]);
+  expect(process.problems()).toEqual([
+    expect.stringContaining(`slots_unowned: No owner for 10 s: requests for 4 slots fail. Cause: ${reason}.`),
+  ]);
   process.pass(LIMITS.outageLogIntervalMs);
   expect(process.log).toHaveLength(2);
   process.serve('s1');

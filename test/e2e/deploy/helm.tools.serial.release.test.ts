@@ -296,6 +296,15 @@ describe.skipIf(programs === undefined)('the chart', () => {
     expect(settingsOf(await render([`standby: ${value}`])).standby).toBe('off');
   });
 
+  it.each([
+    ['autoscaling: { minReplicas: 4 }', 4],
+    ['{ autoscaling: { enabled: false }, replicas: 5 }', 5],
+  ])('with %s, owners and gateways expect %i owners', async (values, count) => {
+    const manifests = await render([values, GATEWAYS]);
+    expect(settingsOf(manifests).expectOwners).toBe(count);
+    expect(settingsOf(manifests, '10.1.2.3', 'holdfast-gateway').expectOwners).toBe(count);
+  });
+
   it("gives gateways the owners' access and limits, but no audit trail", async () => {
     const limit = "extraEnv: [{ name: HOLDFAST_RATE_LIMIT, value: '9' }]";
     const manifests = await render([...EXAMPLES, GATEWAYS, limit]);

@@ -83,7 +83,10 @@ function overHttp(): Wire {
       .then(({ body }) => body.text())
       .catch(() => '{"code":"closed"}');
     // The metrics are no JSON.
-    const { code, results } = JSON.parse(text.startsWith('{') ? text : '{}') as { code?: string; results?: { code?: string }[] };
+    const { code, results } = JSON.parse(text.startsWith('{') ? text : '{}') as {
+      code?: string;
+      results?: { code?: string }[];
+    };
     hasResponse ||= code !== 'closed';
     calls.forEach(([, onResponse], i) => onResponse(code ?? results?.[i].code ?? 'ok'));
   };

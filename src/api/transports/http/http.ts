@@ -395,7 +395,9 @@ export class Http {
   private metrics(): Handler {
     const { settings } = this;
     return forInspectors(
-      new RenderedReport(settings, METRICS_TYPE, (caller, onThread) => onThread(() => settings.metrics(caller))),
+      new RenderedReport(settings, METRICS_TYPE, (caller, onThread) =>
+        onThread(() => settings.metrics(caller)),
+      ),
     );
   }
 }

@@ -82,6 +82,8 @@ export interface PeerContext {
   readonly ownReport: () => Report | undefined;
   /** Returns this process's activity counters since startup, as JSON. */
   activity(historyMs: number): string;
+  /** Like `relayed`, for the findings on the cluster's health. Returns undefined for any other call. */
+  readonly findings?: (call: string) => string | undefined;
   /** Handles the JSON of a gateway's call, and returns that of its result. Never rejects. */
   readonly relayed?: ((call: string) => Promise<string>) | undefined;
   /**
@@ -354,7 +356,7 @@ export class PeerSocket implements Connection {
   /** The call doesn't count as an open request, so that a slow audit log can't make the link overdue. */
   private async serveRelayed(id: number, call: string): Promise<void> {
     this.countResponded(1);
-    const result = (await this.context.relayed?.(call)) ?? '{}';
+    const result = this.context.findings?.(call) ?? (await this.context.relayed?.(call)) ?? '{}';
     if (this.state === 'closed') return;
     writeJsonResponse(this.own, id, result);
     this.flushLater();

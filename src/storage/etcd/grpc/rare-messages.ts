@@ -10,6 +10,7 @@
  *   CompactionRequest  { revision=1 physical=2 }
  *   LeaseGrantRequest  { TTL=1 }         LeaseGrantResponse { header=1 ID=2 error=4 }
  *   LeaseRevokeRequest { ID=1 }          MoveLeaderRequest { targetID=1 }
+ *   StatusResponse     { errors=8* }                            messages.ts decodes its other fields
  *   MemberListResponse { header=1 members=2* { ID=1 isLearner=5 } }
  *   WatchRequest       { create_request=1 { key=1 range_end=2 start_revision=3 } }
  *   WatchResponse      { header=1 created=3 canceled=4 compact_revision=5 cancel_reason=6 events=11* }
@@ -175,6 +176,22 @@ function decodeEvent(reader: WireReader): WatchEvent {
   }
   const { key = '', value, modRevision = 0 } = entry ?? {};
   return { key, value: isDeletion ? undefined : value, modRevision };
+}
+
+/** Returns the alarms in a member's status, such as `NOSPACE`. Each member reports those of all. */
+export function decodeAlarms(status: Uint8Array): string[] {
+  const reader = new WireReader(status);
+  const alarms: string[] = [];
+  while (reader.next()) {
+    if (reader.number === 8)
+      alarms.push(
+        ...(Buffer.from(reader.value())
+          .toString()
+          .match(/(?<=alarm:)\w+/) ?? []),
+      );
+    else reader.skip();
+  }
+  return alarms;
 }
 
 /** Returns the ids of the members that are not learners. */

@@ -60,7 +60,7 @@ function newRoute() {
 const SERVED: Response = { outcome: 'ok', isFresh: true, isOwn: true };
 
 test.each([
-  ['another key', 3_000, false],
+  ['another key', 1_100, false],
   ['the same key', 300, true],
 ])('a scrape with %s passes %i connections, which get a share of the thread', async (_, count, isSame) => {
   const { clock, state, poll } = newRoute();

@@ -412,6 +412,26 @@ tests:
           - { labels: '{alertname="HoldfastSecretNotReloaded"}', value: 1 }
       - { expr: *secrets, eval_time: 30m, exp_samples: [] }
 
+  - name: a lasting bad problem fires once for all processes, unless it has an alert of its own
+    interval: 10s
+    input_series:
+      - {
+          series: 'holdfast_problems{instance="p0", code="member_down", severity="bad"}',
+          values: '1x30 0x30',
+        }
+      - {
+          series: 'holdfast_problems{instance="p1", code="member_down", severity="bad"}',
+          values: '1x30 0x30',
+        }
+      - { series: 'holdfast_problems{code="owner_unreachable", severity="bad"}', values: '0x15 1x3 0x40' }
+      - { series: 'holdfast_problems{code="too_few_owners", severity="notice"}', values: '1x60' }
+      - { series: 'holdfast_problems{code="slots_unowned", severity="bad"}', values: '1x60' }
+    promql_expr_test:
+      - expr: &problems count by (alertname, code) (ALERTS{alertstate="firing"})
+        eval_time: 3m
+        exp_samples: [{ labels: '{alertname="HoldfastProblem", code="member_down"}', value: 1 }]
+      - { expr: *problems, eval_time: 9m, exp_samples: [] }
+
   - name: redundancy is lost for ten minutes, and a short fault of another process raises nothing
     interval: 10s
     input_series:
