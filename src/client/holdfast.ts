@@ -105,6 +105,12 @@ export interface HoldfastOptions {
    */
   readonly timeoutMs?: number | undefined;
   /**
+   * By default, a lock's `release` may return just before the service has committed it, so that a lock costs one
+   * commit. The client retries it if that commit fails, and others may find the lock held until then. Such retries
+   * delay `close` and the exit by up to `timeoutMs`. With false, every release waits for its commit.
+   */
+  readonly earlyRelease?: boolean | undefined;
+  /**
    * An OpenTelemetry tracer. Default: one from the provider that the program has registered, if any.
    *
    * It gets the spans `holdfast.acquire`, `holdfast.using` and `holdfast.once`. Metrics always go to the
@@ -180,6 +186,7 @@ export class Holdfast extends Locks implements AsyncDisposable {
       warnAfterMs,
       hasKeyFunction,
       isDirect,
+      earlyRelease: options.earlyRelease ?? true,
     };
     const keeper = new Keeper(host, settings, timeoutMs, place);
     const owner = ownerOf(options.owner);
@@ -399,9 +406,11 @@ function checkClientOptions(options: HoldfastOptions): void {
     'owner',
     'ttlMs',
     'timeoutMs',
+    'earlyRelease',
     'tracer',
   ]);
-  const { clusterId, transport, tracer } = options;
+  const { clusterId, transport, tracer, earlyRelease = true } = options;
+  if (typeof earlyRelease !== 'boolean') throw wrong('earlyRelease', 'true or false', earlyRelease);
   if (clusterId !== undefined && !isClusterId(clusterId)) {
     // The value may be a misplaced API key, so the message does not show it.
     throw badRequest('clusterId must be a string of 16 lower-case hex digits');

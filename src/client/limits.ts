@@ -155,6 +155,8 @@ export const CONTINUE_AFTER_MS = 240_000;
 export const FINISH_MS = 500;
 /** How long the release of a granted claim is retried. Its TTL is no bound, because a failover restarts it. */
 export const RELEASE_RETRY_MS = 86_400_000;
+/** The most early releases that a connection has open. Further releases wait for their commit. */
+export const EARLY_RELEASES_MAX = 1_024;
 /** The longest that background releases keep the process alive: at first, and again after each rest. */
 export const LINGER_MS = 1_000;
 export const LINGER_AGAIN_MS = 3_000;

@@ -58,6 +58,11 @@ export class ModelServer {
   fault: ErrorCode | 'holds' | undefined;
   /** The requests that have reached this process, except pings. */
   requests = 0;
+  /**
+   * If set, this process offers early releases. It collects them here, and the service keeps their claims, as after a
+   * failover, until the test commits or loses them.
+   */
+  uncommitted: { readonly request: MemoryRequest; readonly respond: Respond }[] | undefined;
   accepts: (apiKey: string | undefined) => boolean = () => true;
   private readonly service: ModelService;
   /** Each key is a function that breaks a connection; its value is true for a WebSocket. */
@@ -70,6 +75,14 @@ export class ModelServer {
   kill(): void {
     this.isUp = false;
     this.breakConnections();
+  }
+
+  commitEarlyReleases(): void {
+    for (const { request, respond } of this.uncommitted!.splice(0)) this.service.handle(request, respond);
+  }
+
+  loseEarlyReleases(code: ErrorCode): void {
+    for (const { respond } of this.uncommitted!.splice(0)) respond({ status: CODES[code].status, code });
   }
 
   breakConnections(): void {
@@ -94,11 +107,17 @@ export class ModelServer {
     const withdrawals = new Map<number, () => void>();
     const receive = (op: Op): void => {
       const { id, kind } = op;
-      if (kind === PING) return send(frameOf(id, { status: 200 }, this));
+      if (kind === PING) return send(frameOf(id, { status: 200 }, this, this.uncommitted !== undefined));
       if (kind === Kind.cancel) return withdrawals.get(id)?.();
-      const withdraw = this.handle(requestOf(op), (response) => {
+      const respond: Respond = (response) => {
         if (this.connections.has(close)) send(frameOf(id, response));
-      });
+      };
+      if (op.isEarly) {
+        if (!this.uncommitted) throw new Error('an early release, which this server has not offered');
+        this.uncommitted.push({ request: requestOf(op), respond });
+        return respond({ status: Event.released });
+      }
+      const withdraw = this.handle(requestOf(op), respond);
       if (withdraw) withdrawals.set(id, withdraw);
       if (withdraw && kind === Kind.acquire) send(frameOf(id, { status: Event.queued }));
     };
@@ -215,6 +234,7 @@ function frameOf(
   id: number,
   response: MemoryResponse,
   { cluster, storage = '', restore = 0 }: ClusterReport = {},
+  offersEarly = false,
 ): Uint8Array {
   const reply = Object.assign(new OpResponse(), { id });
   const code = response.code as ErrorCode | undefined;
@@ -245,7 +265,7 @@ function frameOf(
   }
   const out = new ResponseBytes(new ArrayBuffer(256));
   writeResponse(out, reply);
-  const numbers = cluster ? [restore] : response.forced;
+  const numbers = cluster ? [restore, ...(offersEarly ? [1] : [])] : response.forced;
   if (!numbers) return out.bytes.slice(0, out.length);
   const count = cluster ? [] : [Uint16Array.of(numbers.length)];
   const trailer = [...count, BigUint64Array.from(numbers, BigInt)].map(

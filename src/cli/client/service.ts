@@ -31,7 +31,8 @@ export function openClient(
 ): Holdfast {
   const servers = serversOf(flags);
   const host = { ...systemHost(), warn: (message: string) => say(printable(message)) };
-  return new Holdfast({ ...servers[0], url: servers.map(({ url }) => url) }, host);
+  // A command's exit code says that its lock is released, and it saves no commit by going on.
+  return new Holdfast({ ...servers[0], url: servers.map(({ url }) => url), earlyRelease: false }, host);
 }
 
 /** A message for standard error that does not end the command. */

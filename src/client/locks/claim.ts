@@ -175,6 +175,7 @@ export abstract class Claim implements Kept {
     call.ttlMs = keepMs;
     if (keepMs === 0) call.params = this.#releaseParams;
     call.wasAcquireSentOnce = keepMs === 0 && this.wasAcquireSentOnce;
+    call.mayBeEarly = call.op === Op.release && !this.isFiring && !keeper.closing;
     this.#release = call.result;
     if (keepMs > 0 || this.isFiring) {
       const settled = (): void => {
@@ -276,7 +277,7 @@ export abstract class Claim implements Kept {
   }
 }
 
-/** A release, or a last renewal if the lock is kept. */
+/** A release, or a last renewal if the lock is kept. An early release has its result at its interim response. */
 class Releasing extends FinalCall {
   readonly #claim: Claim;
   #resolve!: (result?: Promise<never>) => void;
@@ -296,10 +297,17 @@ class Releasing extends FinalCall {
   }
 
   override failed(error: HoldfastError): void {
-    this.#resolve(located(error));
-    this.result.catch(() => undefined);
+    if (this.early === 'returned') this.#claim.keeper.host.warn?.(notConfirmed(this.name, error));
+    else {
+      this.#resolve(located(error));
+      this.result.catch(() => undefined);
+    }
     if (error.retryable && this.op !== Op.renew) this.#claim.abandon();
   }
+}
+
+function notConfirmed(name: string, { message }: HoldfastError): string {
+  return `The release of ${quote(name)} was not confirmed, so the lock may stay held until its TTL or session ends: ${message}`;
 }
 
 export function isGone(code: string): code is 'not_held' | 'session_ended' {

@@ -76,6 +76,8 @@ export class OpResponse {
   forced: readonly number[] | undefined;
   /** For a ping: see `ClusterReport`. */
   restore: number | undefined;
+  /** For a ping: whether a release may be marked as early. */
+  offersEarly = false;
   /**
    * The id under which the service logged its failure. Empty if the service did not fail or the id is
    * unknown.

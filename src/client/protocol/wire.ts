@@ -28,6 +28,7 @@ export const SESSION_ENDED = 104;
 export const CONTENDED = 105;
 export const MOVE = 106;
 export const ROUTES = 107;
+export const RELEASED = 108;
 
 // ---- flags of requests
 /** In an adopt: an owner follows the strings. */
@@ -43,6 +44,11 @@ export const STANDBY = 64;
 /** In a release: the outcome of its firing. */
 export const SUCCEEDED = 32;
 export const FAILED = 64;
+/** In a release: the event RELEASED may precede its commit. */
+export const EARLY = 128;
+
+/** Among the features in the response to a ping: the server knows the flag EARLY. */
+export const OFFERS_EARLY = 1;
 
 /**
  * ---- fields of requests, in their order

@@ -61,8 +61,8 @@ export class Call {
   readonly name: string;
   /** The lock token, or the id of the session. */
   token: string;
-  /** When the call times out, on the client's clock. */
-  readonly giveUpAt: number;
+  /** When the call times out, on the client's clock. Only an early release gets more time, when it returns. */
+  giveUpAt: number;
   params: Params = PLAIN_PARAMS;
   /** 0 selects the service's default, or the current TTL of the claim. */
   ttlMs = 0;
@@ -70,6 +70,8 @@ export class Call {
   waitUntil = 0;
   /** For a release: the service need not remember the token, because no copy of the acquire is left. */
   wasAcquireSentOnce = false;
+  /** For a release: its caller may go on before the commit. */
+  mayBeEarly = false;
   /** For a renewal that the program did not ask for: it need not keep its order with the program's calls. */
   isAutomatic = false;
   /** For an acquire that its group sends again at its own pace: `rate_limited` and `overloaded` end it. */
@@ -82,6 +84,8 @@ export class Call {
   id = 0;
   /** Whether the call waits in the client for its turn, so that not even a new link sends it. */
   isDeferred = false;
+  /** See calls/early-releases.ts. It keeps its last value when the call ends. */
+  early: 'marked' | 'returned' | undefined;
   /** Time on the client's clock just before the request was last sent. */
   sentAt = 0;
   firstSentAt = 0;

@@ -40,8 +40,8 @@ function has(fields: number, field: number): boolean {
   return (fields & field & 0xff) !== 0;
 }
 
-/** Appends the request for this call. */
-export function writeCall(out: Writer, call: Call): void {
+/** Appends the request for this call. `offersEarly`: as the server's response to a ping has said. */
+export function writeCall(out: Writer, call: Call, offersEarly = false): void {
   const { params, op } = call;
   const start = out.length;
   let fields = BODIES[op];
@@ -51,6 +51,7 @@ export function writeCall(out: Writer, call: Call): void {
     flags |= Wire.HAS_OPTIONAL;
   }
   if (call.wasAcquireSentOnce) flags |= Wire.SENT_ONCE;
+  if (offersEarly && call.early === 'marked') flags |= Wire.EARLY;
   if (params.standby) flags |= Wire.STANDBY;
   writeBody(out, call, fields);
   const { view } = out;
@@ -172,13 +173,15 @@ function readDelay(reader: Reader, response: OpResponse): void {
   if (delayEndsInMs > 0) response.state = { ...response.state!, delayEndsInMs };
 }
 
-/** The sections tell what follows them: permits after holders, a session's forced locks, or the restore in a ping. */
+/** The sections tell what follows them: permits after holders, a session's forced locks, or a ping's numbers. */
 function readTrailer(reader: Reader, response: OpResponse, sections: number, end: number): void {
   if (sections & (Wire.HOLDER | Wire.STATE)) readPermits(reader, response, sections, end);
   else if (sections === Wire.CLAIM)
     response.forced = Array.from({ length: reader.u16() }, () => reader.u64());
-  else if (sections & Wire.DETAIL && sections & Wire.LOCK_TOKEN && reader.at + 8 <= end)
+  else if (sections & Wire.DETAIL && sections & Wire.LOCK_TOKEN && reader.at + 8 <= end) {
     response.restore = reader.u64();
+    response.offersEarly = reader.at < end && (reader.u8() & Wire.OFFERS_EARLY) !== 0;
+  }
 }
 
 /** Reads the permits that follow the last section if a holder has more than one. */

@@ -12,7 +12,7 @@ import { type ConnectionState, type InUse, inUseOf, unservedOf } from './connect
 import { lightest } from './dialing/choice.ts';
 import type { Cluster } from './dialing/cluster.ts';
 import { backoffMs, Dialer, type Servers } from './dialing/dialer.ts';
-import { errorOf, HoldfastError, UnavailableError } from '../errors.ts';
+import { errorOf, HoldfastError, quote, UnavailableError } from '../errors.ts';
 import { FlowControl } from './flow-control.ts';
 import type { Host } from './host.ts';
 import {
@@ -35,11 +35,12 @@ import {
 } from '../limits.ts';
 import { cannotServe, Delays, isRenewal } from './leaving.ts';
 import type { Link } from './link.ts';
+import { EarlyReleases } from './calls/early-releases.ts';
 import { OpenCalls } from './calls/open-calls.ts';
 import * as Op from '../protocol/ops.ts';
 import { StallWarning } from './stall-warning.ts';
 import type { Timer } from '../timers.ts';
-import { CHANGED, MOVE, NO_REQUEST, PING_ID } from '../protocol/wire.ts';
+import { CHANGED, MOVE, NO_REQUEST, PING_ID, RELEASED } from '../protocol/wire.ts';
 
 export interface ConnectionSettings extends Servers {
   /** Whether `apiKey` is a function, so that the next link may use a different key. */
@@ -47,6 +48,7 @@ export interface ConnectionSettings extends Servers {
   /** How long waits and watches make no progress before the client warns. */
   readonly warnAfterMs: number;
   readonly isDirect?: boolean;
+  readonly earlyRelease: boolean;
 }
 
 export interface ConnectionEvents {
@@ -94,6 +96,7 @@ export class Connection {
   #rejectedAt = [-Infinity, -Infinity];
   readonly #delays = new Delays();
   readonly #open: OpenCalls;
+  readonly #early = new EarlyReleases();
   /** At most FRAME_CALLS. */
   #unsent: Call[] = [];
   /** Open calls that pause before they are sent again. */
@@ -151,7 +154,8 @@ export class Connection {
       this.#host.atTurnEnd(() => call.failed(closedError()));
       return;
     }
-    if (this.#open.size === 0) this.#hangUpIfStale(this.#host.now());
+    if (this.#open.size === this.#early.returned) this.#hangUpIfStale(this.#host.now());
+    if (call.mayBeEarly && this.#settings.earlyRelease) this.#early.mark(call);
     this.#add(call);
     if (this.#state.name === 'resting') this.#state = { name: 'idle' };
     else if (this.#state.name === 'dialing' && this.#state.isAfterRest)
@@ -179,6 +183,7 @@ export class Connection {
   forget(call: Call): boolean {
     if (!this.#open.has(call)) return false;
     this.#open.delete(call);
+    if (call.early) this.#early.ended(call, this.#host.now());
     this.#unsent = this.#unsent.filter((one) => one !== call);
     this.#state.flow?.forget(call);
     this.#paused.get(call)?.cancel();
@@ -234,7 +239,7 @@ export class Connection {
     for (const call of this.#open.all()) if (!isRelease(call)) this.fail(call, closedError());
   }
 
-  /** Resolves when the open calls have their responses, or after a short time. */
+  /** Resolves when the open calls have their responses, or after a short time. Early releases get their timeout. */
   drain(): Promise<void> {
     if (this.#open.size === 0) return Promise.resolve();
     if (this.#draining) return this.#draining.done;
@@ -245,7 +250,11 @@ export class Connection {
       this.#draining = undefined;
       resolve();
     };
-    const timer = this.#host.after(FINISH_MS, end);
+    const endUnlessAwaited = (): void => {
+      if (this.#early.isAwaited(this.#host.now())) timer = this.#host.after(TICK_MS, endUnlessAwaited);
+      else end();
+    };
+    let timer = this.#host.after(FINISH_MS, endUnlessAwaited);
     this.#draining = { done, callEnded: () => this.#open.size === 0 && end() };
     return done;
   }
@@ -266,7 +275,7 @@ export class Connection {
   }
 
   get isBusy(): boolean {
-    return this.#open.awaited > 0;
+    return this.#open.awaited > this.#early.returned;
   }
 
   get isAtPreferred(): boolean {
@@ -356,9 +365,11 @@ export class Connection {
     this.#keyRejectedAt = -Infinity;
     this.#dialer.worked();
     if (response.status < 200) {
+      if (response.status === RELEASED && !this.#early.decided(call, response.receivedAt)) return;
       call.rejection = undefined;
       return call.responded(response);
     }
+    if (this.#early.castsDoubtOn(call, response)) return this.#askAgain(call);
     if (response.code === '') {
       if (isRenewal(call)) this.#delays.renewed(call, response.receivedAt);
       if (state.link && call === unservedOf(state)) this.#stay(state);
@@ -368,6 +379,7 @@ export class Connection {
       if (this.#retry(call, response)) return;
     }
     this.#open.delete(call);
+    if (call.early) this.#early.ended(call, response.receivedAt);
     call.responded(response);
     this.#draining?.callEnded();
   }
@@ -377,6 +389,15 @@ export class Connection {
     const call = this.#open.get(id);
     if (id === NO_REQUEST && response.status !== MOVE) this.#events.event(response);
     else if (response.status === CHANGED && call && isUnconfirmed(call)) call.responded(response);
+  }
+
+  /** If the release takes too long, the call times out. */
+  #askAgain(call: Call): void {
+    call.rejection = new UnavailableError(
+      `in doubt, because a release of ${quote(call.name)} was not confirmed`,
+    );
+    const leftMs = call.giveUpAt - this.#host.now();
+    this.#pause(call, BACKOFF_MS / 2 + Math.min(leftMs / 3, backoffMs(call.sends, this.#host.random)));
   }
 
   /** Decides from the error whether to send the call again. Returns true if so. */
@@ -576,14 +597,14 @@ export class Connection {
     this.#hangUpIfStale(now);
     this.#leaveIfReplaced();
     // Calls that time out now count too: their callers may retry, so a slow connect should continue.
-    const wasAwaited = this.#open.awaited > 0;
+    const wasAwaited = this.isBusy;
     this.#open.activateDue(now);
     for (const call of this.#open.active()) this.#checkCall(call, now);
     this.#leaveIfOverdue(now);
     const isExpecting = this.#open.size > 0;
     if (this.#link) this.#checkLink(this.#link, isExpecting, now);
     this.#stallWarning.tick(now, this.#trouble, this.#events.isNeeded());
-    const isNeeded = this.#events.isNeeded() || wasAwaited || this.#open.awaited > 0;
+    const isNeeded = this.#events.isNeeded() || wasAwaited || this.isBusy || this.#early.isAwaited(now);
     if (isNeeded) this.#restAt = Math.max(this.#restAt, now + LINGER_MS);
     const isStillDown =
       this.#state.name === 'dialing' && this.#state.isAfterRest && !this.#dialer.hasAttempts;
@@ -597,8 +618,12 @@ export class Connection {
 
   /** No timer runs in a frozen serverless function, and its socket may have been dropped meanwhile. */
   #hangUpIfStale(now: number): void {
-    if (now - this.#activeAt >= IDLE_MS && this.#open.size === 0 && !this.#events.isNeeded()) this.#hangUp();
+    const isStale = now - this.#activeAt >= IDLE_MS;
     this.#activeAt = now;
+    // The function often returns right after a release, whose confirmation it then never reads.
+    if (!isStale || this.#open.size > this.#early.returned || this.#events.isNeeded()) return;
+    this.#hangUp();
+    if (this.#open.size > 0) this.#dial();
   }
 
   #hangUpLater(link: Link): void {

@@ -87,6 +87,7 @@ export class WebSocketLink implements Link {
   readonly #out = new Writer();
   readonly #silence = new Silence();
   #isOpen = false;
+  #offersEarly = false;
   #isClosed = false;
   #requestId: string | undefined;
 
@@ -117,7 +118,7 @@ export class WebSocketLink implements Link {
     this.#socket?.cork?.(true);
     for (const group of upkeepFirst(calls)) {
       for (const call of group) {
-        writeCall(out, call);
+        writeCall(out, call, this.#offersEarly);
         if (out.length >= FRAME_BYTES) this.#flush();
       }
       if (out.length > 0) this.#flush();
@@ -199,6 +200,7 @@ export class WebSocketLink implements Link {
     this.cluster = this.#response.token;
     [this.storage, this.region] = this.#response.detail.split(' ');
     this.restore = this.#response.restore;
+    this.#offersEarly = this.#response.offersEarly;
     this.load = this.#response.queueLength;
     this.#events.opened(this);
   }

@@ -5,7 +5,10 @@ const features = ['codecs', 'earlyReleases'] as const;
 const RULES = 'src/lock/early-release.ts';
 const RESPONSES = 'src/worker/ops/responses/early-responses.ts';
 const ROUND_TRIPS = 'src/worker/ops/round-trips.ts';
+const CLIENT = 'src/client/transport/calls/early-releases.ts';
+const CONNECTION = 'src/client/transport/connection.ts';
 const ofWorker = (title: string) => ({ tests: 'test/worker/ops/early-releases', title });
+const ofClient = (title: string) => ({ tests: 'test/client/early-releases', title });
 
 export const EARLY_RELEASE_MUTATIONS: readonly Mutation[] = [
   {
@@ -85,5 +88,47 @@ export const EARLY_RELEASE_MUTATIONS: readonly Mutation[] = [
     find: 'isAwaited || this.stopping || ',
     replace: 'isAwaited || ',
     ...ofWorker('at once in a stop'),
+  },
+  {
+    name: 'a client is rejected by a claim whose release is still open',
+    file: CLIENT,
+    find: 'release.name === name && ',
+    replace: 'release.name === "" && ',
+    ...ofClient('that overtakes the retry'),
+  },
+  {
+    name: "a client trusts a rejection that its release's retry has overtaken",
+    file: CLIENT,
+    find: 'return sentAt <= this.#resentEndedAt;',
+    replace: 'return false;',
+    ...ofClient('whose response is overtaken'),
+  },
+  {
+    name: 'a client has any number of early releases open',
+    file: CLIENT,
+    find: '>= EARLY_RELEASES_MAX',
+    replace: '>= Infinity',
+    ...ofClient('too many are open'),
+  },
+  {
+    name: 'a close abandons an early release',
+    file: CONNECTION,
+    find: 'if (this.#early.isAwaited(this.#host.now())) timer',
+    replace: 'if (false) timer',
+    ...ofClient('through a failover'),
+  },
+  {
+    name: 'an exit abandons an early release',
+    file: CONNECTION,
+    find: ' || this.#early.isAwaited(now)',
+    replace: '',
+    ...ofClient('keeps the process alive'),
+  },
+  {
+    name: 'an early release keeps a thawed client on its dead socket',
+    file: CONNECTION,
+    find: 'this.#open.size > this.#early.returned || ',
+    replace: 'this.#open.size > 0 || ',
+    ...ofClient('thawed process'),
   },
 ];
