@@ -2,7 +2,14 @@
 import { addAbortSignal } from 'node:stream';
 import { CommandError, deliver, Exit } from '../exit.ts';
 import { printHint, writeJson } from './output.ts';
-import { defaultOwner, modeOf, noticeLine, openClient, type ServiceFlags } from './service.ts';
+import {
+  defaultOwner,
+  inheritedOwner,
+  modeOf,
+  noticeLine,
+  openClient,
+  type ServiceFlags,
+} from './service.ts';
 import { quoted, showDuration } from './text.ts';
 
 export interface AcquireFlags extends ServiceFlags {
@@ -27,7 +34,7 @@ const INPUT_MS_MAX = 5_000;
 
 /** The lock stays held after the command exits. */
 export async function acquire(name: string, flags: AcquireFlags): Promise<void> {
-  const owner = flags.owner ?? defaultOwner();
+  const owner = flags.owner ?? inheritedOwner() ?? defaultOwner();
   const mode = modeOf(flags);
   const client = openClient(flags);
   const lock = await client.acquire(name, {

@@ -111,9 +111,16 @@ export function modeOf({
   return shared ? 'shared' : 'exclusive';
 }
 
+/**
+ * The user's label, or that of the `run` around this command, which is empty after `--owner ''`. The clients ignore
+ * the label of `run`, because its descendants may be many processes, and may outlive it.
+ */
+export function inheritedOwner(): string | undefined {
+  return process.env['HOLDFAST_OWNER'] || process.env['HOLDFAST_RUN_OWNER'];
+}
+
 /** The default owner of `acquire`. It has no pid, because the command exits at once. */
 export function defaultOwner(): string {
-  if (process.env['HOLDFAST_OWNER']) return process.env['HOLDFAST_OWNER'];
   try {
     return `${userInfo().username}@${hostname()}`;
   } catch {

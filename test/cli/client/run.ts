@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest';
 import { findProcess, HAS_PROC, listProcesses } from '../../../src/cli/client/run/process-table.ts';
 import { labelOf } from '../../../src/client/process-owner.ts';
 import { useServer } from '../../client/live/server.ts';
-import { pause } from '../../../harness/servers/holdfast.ts';
+import { pause, ROOT } from '../../../harness/servers/holdfast.ts';
 import { holdfast, type Ran } from '../command.ts';
 import { testScenarios } from './scenarios.ts';
 import { Started } from './started.ts';
@@ -103,7 +103,7 @@ describe('holdfast run', () => {
     ],
     [{ HOLDFAST_OWNER: 'night shift', OTEL_SERVICE_NAME: 'shop' }, () => 'night shift'],
   ] as const)(
-    'shares its owner with its command, with %j',
+    'shares its owner with nested commands, with %j',
     async ([variables, ownerOf], { expect, task }) => {
       const workspace = newWorkspace();
       const name = `owned-${task.id}`;
@@ -122,14 +122,25 @@ describe('holdfast run', () => {
     },
   );
 
-  it('gives its command a label that an adopter replaces, also with --owner', async () => {
-    const started = start('labelled', '--owner', 'me', '--', 'sh', '-c', 'echo "$HOLDFAST_OWNER"; exec cat');
-    await started.waitForOutput(/@/);
-    expect(await live.client().get('labelled')).toMatchObject({ holders: [{ owner: 'me' }] });
-    expect(started.stdout).toBe(`${labelOf('sh', hostname(), started.process.pid!)}\n`);
-    started.process.stdin!.end();
-    await started.exited;
-  });
+  it.concurrent.for(['me', ''])(
+    "passes --owner %j to nested commands, unless they have the user's variable, and to no client",
+    async (owner, { expect, task }) => {
+      const workspace = newWorkspace();
+      const name = `explicit-${task.id}`;
+      workspace.script(
+        'worker.mjs',
+        `const { Holdfast } = await import(${JSON.stringify(join(ROOT, 'dist/client/index.js'))});
+        (await new Holdfast({ url: process.env.HOLDFAST_URL }).acquire('${name}/client')).detach();`,
+      );
+      const script = `holdfast acquire ${name}/nested && HOLDFAST_OWNER=mine holdfast acquire ${name}/own &&
+        echo $$ >pid && exec node worker.mjs`;
+      const started = workspace.start('holdfast', ['run', name, '--owner', owner, '--', 'sh', '-c', script]);
+      expect(await started.exited).toMatchObject({ code: 0 });
+      const states = await Promise.all(['nested', 'own', 'client'].map((end) => live.client().get(`${name}/${end}`)));
+      const ofWorker = labelOf('worker', hostname(), Number(workspace.read('pid')));
+      expect(states.map(({ holders }) => holders[0].owner)).toEqual([owner, 'mine', ofWorker]);
+    },
+  );
 
   it('passes standard input to the command, and waits for its turn', async () => {
     const lock = await live.client().acquire('turn');

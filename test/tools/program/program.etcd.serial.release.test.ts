@@ -154,7 +154,7 @@ describe.skipIf(process.platform !== 'linux')('the program', () => {
       const entries = stdout.split('\0').slice(0, -1);
       const added = entries.filter((entry) => !variables.includes(entry)).map((entry) => entry.split('=')[0]);
       expect(entries).toEqual(expect.arrayContaining(variables));
-      expect(added.sort()).toEqual(['HOLDFAST_FENCING_TOKEN', 'HOLDFAST_LOCK', 'HOLDFAST_OWNER']);
+      expect(added.sort()).toEqual(['HOLDFAST_FENCING_TOKEN', 'HOLDFAST_LOCK', 'HOLDFAST_RUN_OWNER']);
     });
 
     it('passes on ignored signals and the limit of open files', async () => {

@@ -23,7 +23,7 @@ import { Guarding } from './guarding.ts';
 import { type Inheritance, readInheritance } from './inheritance.ts';
 import { Notices } from './notices.ts';
 import { findProcess, type ProcessInfo, programOf } from './process-table.ts';
-import { explained, openClient, type ServiceFlags } from '../service.ts';
+import { explained, inheritedOwner, openClient, type ServiceFlags } from '../service.ts';
 import { Signals } from './signals.ts';
 import { printable, quoted, showDuration } from '../text.ts';
 import { awaitTurn, type Say, type TurnFlags } from './turn.ts';
@@ -52,7 +52,7 @@ interface Job {
   readonly signals: Signals;
   /** The session of this process. */
   readonly session: number | undefined;
-  /** The default owner. The command shares it, so that its waits count as those of the lock's holder. */
+  /** The lock's owner. Nested `holdfast` commands share it, so that their waits count as those of the holder. */
   readonly owner: string;
 }
 
@@ -69,7 +69,7 @@ interface Outcome {
 export async function run(name: string, words: readonly string[], flags: RunFlags): Promise<never> {
   const inheritance = readInheritance(words);
   const session = findProcess(process.pid)?.session;
-  const owner = ownerInNode(basename(words[0]));
+  const owner = flags.owner ?? inheritedOwner() ?? ownerInNode(basename(words[0]));
   const notices = new Notices(flags.json);
   const { say } = notices;
   const client = openClient(flags, say);
@@ -78,7 +78,7 @@ export async function run(name: string, words: readonly string[], flags: RunFlag
   let ending: Ending = { exitCode: 0 };
   let lock: Lock | undefined;
   try {
-    lock = await awaitTurn(client, name, { owner, ...flags }, signals.withdrawn, say);
+    lock = await awaitTurn(client, name, { ...flags, owner }, signals.withdrawn, say);
     await Promise.all([signals.ready(), command.ready]);
     // The signal may have arrived together with the grant.
     signals.withdrawn.throwIfAborted();
@@ -200,7 +200,7 @@ class Holding {
     const variables = {
       HOLDFAST_LOCK: name,
       HOLDFAST_FENCING_TOKEN: String(fencingToken),
-      HOLDFAST_OWNER: owner,
+      HOLDFAST_RUN_OWNER: owner,
     };
     signals.keepForCommand();
     const { pid, ended } = await command.start(variables, (lineage) => this.guarding.follow(lineage));
