@@ -8,6 +8,8 @@
 ':' //;   export HOLDFAST_CALLER_SIGNALS="$(grep SigIgn /proc/self/status 2>/dev/null)"
 ':' //;   export HOLDFAST_CALLER_FILES="$(ulimit -S -n)"
 ':' //; fi
+':' //; if [ "$1" = run ] && [ -n "$NODE_OPTIONS" ]; then export HOLDFAST_CALLER_NODE_OPTIONS="$NODE_OPTIONS"; fi
+':' //; case "$1 $2" in 'serve '* | 'doctor '* | 'up '* | 'audit sink' | 'load '* | 'slo '*) ;; *) [ -z "$NODE_OPTIONS" ] || unset NODE_OPTIONS ;; esac
 ':' //; exec node -- "$0" "$@"
 // Written by tools/bundle.js, which says why this file is committed.
 import { existsSync } from 'node:fs';

@@ -12,4 +12,9 @@ if [ "$1" = run ] && [ -r /proc/$$/environ ]; then
   export HOLDFAST_CALLER_SIGNALS="$(grep SigIgn /proc/self/status 2>/dev/null)"
   export HOLDFAST_CALLER_FILES="$(ulimit -S -n)"
 fi
+# NODE_OPTIONS is meant for the user's programs: a preload that exits on SIGTERM would end `run` in the middle
+# of its job. Only the commands that an operator tunes keep it, and `doctor`, which must find what they would.
+# `run` passes it on, also without /proc.
+if [ "$1" = run ] && [ -n "$NODE_OPTIONS" ]; then export HOLDFAST_CALLER_NODE_OPTIONS="$NODE_OPTIONS"; fi
+case "$1 $2" in 'serve '* | 'doctor '* | 'up '* | 'audit sink' | 'load '* | 'slo '*) ;; *) [ -z "$NODE_OPTIONS" ] || unset NODE_OPTIONS ;; esac
 exec node -- "$0" "$@"

@@ -136,11 +136,25 @@ describe('holdfast run', () => {
         echo $$ >pid && exec node worker.mjs`;
       const started = workspace.start('holdfast', ['run', name, '--owner', owner, '--', 'sh', '-c', script]);
       expect(await started.exited).toMatchObject({ code: 0 });
-      const states = await Promise.all(['nested', 'own', 'client'].map((end) => live.client().get(`${name}/${end}`)));
+      const states = await Promise.all(
+        ['nested', 'own', 'client'].map((end) => live.client().get(`${name}/${end}`)),
+      );
       const ofWorker = labelOf('worker', hostname(), Number(workspace.read('pid')));
       expect(states.map(({ holders }) => holders[0].owner)).toEqual([owner, 'mine', ofWorker]);
     },
   );
+
+  it("forwards a SIGTERM although its command's preload would exit on it", async () => {
+    const workspace = newWorkspace();
+    workspace.script('tracing.cjs', "process.on('SIGTERM', () => process.exit(0));");
+    const script = `trap 'exit 3' TERM; echo "$NODE_OPTIONS" >options; kill -TERM $PPID; await options never & wait`;
+    const NODE_OPTIONS = '--require ./tracing.cjs';
+    const started = workspace.start('holdfast', ['run', 'traced', '--', 'sh', '-c', script], {
+      NODE_OPTIONS,
+    });
+    expect(await started.exited).toEqual({ code: 3, signal: null });
+    expect(workspace.read('options')).toBe(`${NODE_OPTIONS}\n`);
+  });
 
   it('passes standard input to the command, and waits for its turn', async () => {
     const lock = await live.client().acquire('turn');
@@ -244,7 +258,8 @@ describe('holdfast run', () => {
     );
     const script = `trap 'echo INT >>log' INT; trap 'exit 0' TERM
       kill -INT 0; kill -TERM $PPID; while [ -d bin ]; do sleep 0.02; done`;
-    const started = workspace.start('holdfast', ['run', 'early', '--', 'sh', '-c', script], {
+    // The launcher would set the preload aside.
+    const started = workspace.start(process.execPath, ['run', 'early', '--', 'sh', '-c', script], {
       NODE_OPTIONS: '--require ./slow.cjs',
     });
     expect(await started.exited).toEqual({ code: 0, signal: null });

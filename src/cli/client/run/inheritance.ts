@@ -67,8 +67,13 @@ function originalEnvironment(): Buffer[] {
     recorded += part;
   }
   const own = HAS_PROC ? readProcFile(process.pid, 'environ') : undefined;
-  if (own !== undefined) return entriesOf(own);
-  return Object.entries(process.env).map(([name, value]) => Buffer.from(`${name}=${value}`));
+  const entries =
+    own === undefined
+      ? Object.entries(process.env).map(([name, value]) => Buffer.from(`${name}=${value}`))
+      : entriesOf(own);
+  // The launcher has hidden NODE_OPTIONS from this process, under its prefix.
+  const isHidden = (entry: Buffer): boolean => entry.toString().startsWith(`${LAUNCHER_PREFIX}NODE_OPTIONS=`);
+  return entries.map((entry) => (isHidden(entry) ? entry.subarray(LAUNCHER_PREFIX.length) : entry));
 }
 
 /** @param line of /proc/self/status, which ends with a mask of signals */
