@@ -15,20 +15,7 @@ export const SCENARIOS = {
     new URL('../alternatives/clients/main.ts', import.meta.url),
     'the four clients, and Redis libraries',
   ],
-  sessions: [new URL('../costs/api/sessions.ts', import.meta.url), 'the CPU time of locks in sessions'],
   scale: [new URL('../costs/scale/main.ts', import.meta.url), 'latency and CPU time as one setting grows'],
-  growth: [
-    new URL('../costs/cluster/growth.ts', import.meta.url),
-    'simulated traffic as owners and shards grow',
-  ],
-  standby: [
-    new URL('../costs/cluster/standby.ts', import.meta.url),
-    'failover with and without standby copies',
-  ],
-  connections: [
-    new URL('../costs/cluster/connections.ts', import.meta.url),
-    'many clients in a rolling restart',
-  ],
   overload: [new URL('../costs/overload/main.ts', import.meta.url), 'a small application beside a flood'],
   compaction: [
     new URL('../costs/cluster/compaction.ts', import.meta.url),
@@ -37,10 +24,6 @@ export const SCENARIOS = {
   faults: [
     new URL('../costs/cluster/faults.ts', import.meta.url),
     'pauses when processes and etcd members fail',
-  ],
-  'packet-loss': [
-    new URL('../costs/cluster/packet-loss.ts', import.meta.url),
-    'recovery from a lossy machine; needs root',
   ],
   regions: [new URL('../costs/regions/main.ts', import.meta.url), 'three simulated regions; needs root'],
   trail: [new URL('../costs/audit/trail.ts', import.meta.url), "the audit thread's CPU time per event"],

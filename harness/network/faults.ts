@@ -50,7 +50,7 @@ export const FAULTS = {
 
 export type FaultName = keyof typeof FAULTS;
 
-/** For these, only safety and recovery are promised. bench/costs/cluster/packet-loss.ts reports their times. */
+/** For these, only safety and recovery are promised. */
 export const RANDOM_FAULTS: readonly FaultName[] = ['packet-loss', 'packet-loss-in', 'packet-loss-out'];
 
 /** These cases run in the first level of CI. */

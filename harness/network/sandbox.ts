@@ -6,10 +6,7 @@ import { execFile, spawnSync } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { provideProgram } from '../../src/cli/dev/programs/table.ts';
-import { providePorcupine } from '../proofs/porcupine.ts';
 import { ROOT } from '../servers/holdfast.ts';
-import { provideTool } from '../servers/programs/table.ts';
 import type { FaultName, Role } from './faults.ts';
 
 export type CaseName =
@@ -31,11 +28,4 @@ export async function runInSandbox<Report>(
   stop?.addEventListener('abort', () => running.child.kill('SIGKILL'));
   await running;
   return JSON.parse(await readFile(join(folder, 'report.json'), 'utf8')) as Report;
-}
-
-/** A sandbox has no network to install programs from. */
-export async function provideForSandbox(): Promise<void> {
-  await provideProgram('etcd');
-  await providePorcupine();
-  for (const tool of ['ip', 'nft'] as const) await provideTool(tool);
 }

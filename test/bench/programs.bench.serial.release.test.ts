@@ -46,13 +46,18 @@ test.skipIf(etcdMissing)('held locks and their takeover', async () => {
   expect(stdout).toMatch(/half of the slots after \d+ ms, and all after \d+ ms\n5056 locks held/);
 });
 
-test.skipIf(etcdMissing)('wrk takes locks through both front ends', async () => {
-  const json = join(folder.path, 'http.json');
-  await program('bench/run.ts', ['http', '--runs', '1', '--seconds', '2', '--warmup', '1', '--json', json]);
-  const { rows } = JSON.parse(await readFile(json, 'utf8'));
-  expect(rows).toMatchObject([{ name: 'uws' }, { name: 'node' }]);
-  for (const { median } of rows) expect(median.achieved).toBeGreaterThan(0);
-});
+test.skipIf(etcdMissing)(
+  'wrk takes locks through both front ends, of this checkout and of another folder in turns',
+  async () => {
+    const json = join(folder.path, 'http.json');
+    const short = ['--runs', '1', '--seconds', '1', '--warmup', '1'];
+    await program('bench/run.ts', ['http', ...short, '--program', `this,${ROOT}`, '--json', json]);
+    const { rows } = JSON.parse(await readFile(json, 'utf8'));
+    const names = ['uws', `uws@${ROOT}`, 'node', `node@${ROOT}`];
+    expect(rows.map(({ name }: { name: string }) => name).sort()).toEqual(names.sort());
+    for (const { median } of rows) expect(median.achieved).toBeGreaterThan(0);
+  },
+);
 
 test.skipIf(etcdMissing)('held locks during events', async () => {
   const { stdout } = await program('bench/costs/worker/held.ts', ['--locks', '5000', '--events', 'all']);
@@ -126,13 +131,6 @@ test('the runner lists its scenarios, rejects others, and writes JSON', async ()
 
 test.each(Object.keys(SCENARIOS))('%s starts, and prints its help', async (scenario) => {
   expect((await program('bench/run.ts', [scenario, '--help'])).stdout).toContain('--help');
-});
-
-test.skipIf(etcdMissing)('a scenario measures another folder in turns', async () => {
-  const short = ['--runs', '1', '--seconds', '0.5', '--warmup', '0', '--callers', '10'];
-  await program('bench/run.ts', ['sessions', ...short, '--program', `this,${ROOT}`, '--only', 'plain']);
-  const { rows } = JSON.parse(await readFile(join(folder.path, 'reports/bench/sessions.json'), 'utf8'));
-  expect(rows.map(({ name }: { name: string }) => name)).toEqual(['plain', `plain@${ROOT}`]);
 });
 
 test('the relay delays both directions between two commands', async () => {

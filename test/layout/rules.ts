@@ -192,8 +192,7 @@ export const PROGRAMS_MAY_IMPORT: Readonly<Record<string, readonly string[]>> = 
   harness: ['loadtest'],
   // It ships in the package.
   loadtest: [],
-  // One scenario counts the traffic of the simulation.
-  bench: ['loadtest', 'harness', 'test/sim/growth'],
+  bench: ['loadtest', 'harness'],
 };
 
 /**

@@ -116,7 +116,7 @@ export async function namesOf(
 }
 
 /** A process with HOLDFAST_STANDBY=off has neither copies nor a lag. */
-export async function standbysLoaded({ targets }: RunningSystem): Promise<void> {
+async function standbysLoaded({ targets }: RunningSystem): Promise<void> {
   await until(async () => {
     const [slots, lag] = await totalsOf(targets, ['holdfast_standby_slots', 'holdfast_standby_lag_seconds']);
     return [0, LIMITS.slots].includes(slots) && lag === 0;

@@ -4,7 +4,6 @@ import { countGrowth, type Growth } from './growth.ts';
 const count = (owners: number): Promise<Growth> =>
   countGrowth({ owners, workers: 1, shards: owners, slots: 1_024 }, 4_000);
 
-// `npm run bench -- growth` counts larger clusters.
 it('keeps the size of commits when owners, shards and load grow together', async () => {
   const [small, large] = [await count(4), await count(12)];
   expect([small.writers, large.writers]).toEqual([4, 12]);
