@@ -32,6 +32,7 @@ import {
   ttlOf,
   warnOnce,
   wrong,
+  warnOfUnknownOptions,
 } from './options.ts';
 import { Session, type SessionOptions } from './locks/session.ts';
 import { makeToken } from './locks/tokens.ts';
@@ -319,7 +320,7 @@ export class Holdfast extends Locks implements AsyncDisposable {
    * does not keep renewing the claim.
    */
   async renew(name: string, lockToken: string, options: RenewOptions = {}): Promise<Renewed> {
-    checkOptions('renew', options, ['ttlMs', 'metadata']);
+    warnOfUnknownOptions('renew', options, ['ttlMs', 'metadata']);
     const query = {
       name: this.#keeper.nameOf(name),
       token: tokenOf(lockToken),
@@ -365,7 +366,7 @@ export class Holdfast extends Locks implements AsyncDisposable {
    */
   close(options?: CloseOptions): Promise<void> {
     // When `close` is used as a listener, its argument is a signal name or an event.
-    if (options?.constructor === Object) checkOptions('close', options, ['release', 'graceMs']);
+    if (options?.constructor === Object) warnOfUnknownOptions('close', options, ['release', 'graceMs']);
     const graceMs = integerOf('graceMs', options?.graceMs, 0, GRACE_MS_MAX);
     return this.#keeper.close({ release: options?.release, graceMs });
   }

@@ -45,23 +45,40 @@ function describe(value: unknown): string {
   return `an object of type ${value.constructor?.name ?? 'Object'}`;
 }
 
-/**
- * Throws unless `options` is an object. An unknown option only warns, because earlier versions accepted
- * it.
- */
+/** Throws unless `options` is an object with only known options: a misspelt `ttl` must not get the default. */
 export function checkOptions<Options extends object>(
   call: string,
   options: Options,
   known: readonly (keyof Options & string)[],
 ): void {
+  const unknown = describeUnknown(call, options, known);
+  if (unknown !== undefined) throw badRequest(`${call} has no option ${unknown}`);
+}
+
+/** For calls that must go ahead, because a typing error would otherwise leave a lock held, or let it expire. */
+export function warnOfUnknownOptions<Options extends object>(
+  call: string,
+  options: Options,
+  known: readonly (keyof Options & string)[],
+): void {
+  const unknown = describeUnknown(call, options, known);
+  if (unknown !== undefined) warnOnce(`${call} ignores the unknown option ${unknown}`);
+}
+
+/** Returns the first unknown option with a hint, if there is one. Throws unless `options` is an object. */
+function describeUnknown<Options extends object>(
+  call: string,
+  options: Options,
+  known: readonly (keyof Options & string)[],
+): string | undefined {
   if (typeof options !== 'object' || options === null)
     throw wrong(`the options of ${call}`, 'an object', options);
   for (const key in options) {
     if (known.includes(key) || options[key] === undefined) continue;
     const meant = known.find((name) => name.toLowerCase().startsWith(key.toLowerCase()));
-    const hint = meant ? `Did you mean ${meant}?` : `Its options are ${known.join(', ')}.`;
-    warnOnce(`${call} ignores the unknown option ${quote(key)}. ${hint}`);
+    return `${quote(key)}. ${meant ? `Did you mean ${meant}?` : `Its options are ${known.join(', ')}.`}`;
   }
+  return undefined;
 }
 
 export function checkAcquireOptions(options: AcquireOptions): void {

@@ -108,23 +108,49 @@ test.each(Object.entries(TRANSPORTS))(
   },
 );
 
-test('an unknown option warns once, and the call works', async () => {
+test('an unknown option is rejected before anything is acquired', async () => {
+  expect(() => connect({ timeout: 1 })).toThrow('Holdfast has no option "timeout". Did you mean timeoutMs?');
+  const { holdfast, world } = connect();
+  const [typo, work] = [{ ttl: 1_000 }, vi.fn()];
+  const calls = [
+    () => holdfast.acquire('a', typo),
+    () => holdfast.tryAcquire('a', typo),
+    () => holdfast.acquireAll(['a', 'b'], typo),
+    () => holdfast.using('a', typo, work),
+    () => holdfast.once('a', 'monday', typo, work),
+    () => holdfast.elect('a', typo),
+    () => holdfast.session(typo),
+  ];
+  for (const call of calls)
+    await expect(settled(world, call())).rejects.toMatchObject({
+      code: 'bad_request',
+      message: expect.stringContaining('has no option "ttl". Did you mean ttlMs?'),
+    });
+  await expect(settled(world, holdfast.acquire('a', { retries: 3 }))).rejects.toThrow(
+    /"retries". Its options are ttlMs, waitMs/,
+  );
+  expect(work).not.toHaveBeenCalled();
+  await settled(world, holdfast.acquire('a', { unset: undefined }));
+});
+
+test('renew, release and close go ahead despite an unknown option, and each mistake warns once', async () => {
   const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
   for (const name of ['one', 'two']) {
-    const { holdfast, world } = connect({ timeout: 1, url: `${url}?key=${SECRET}` });
-    const lock: any = await settled(
-      world,
-      holdfast.acquire(name, { ttl: 1_000, retries: 3, unset: undefined }),
-    );
+    const { holdfast, world } = connect({ url: `${url}?key=${SECRET}` });
+    const lock: any = await settled(world, holdfast.acquire(name));
     lock.on('lost', () => {});
-    expect(lock.remainingMs()).toBeGreaterThan(20_000);
+    await settled(world, lock.renew({ ttl: 1_000 }));
+    await settled(world, holdfast.renew(name, lock.lockToken, { ttl: 1_000 }));
+    await settled(world, lock.release({ keep: 1_000 }));
+    expect(await settled(world, holdfast.get(name))).toMatchObject({ held: false });
+    await settled(world, holdfast.close({ grace: 0 }));
   }
   expect(warn.mock.calls.map(([message]) => message)).toEqual([
-    'Holdfast ignores the unknown option "timeout". Did you mean timeoutMs?',
     'The query in the url of http://a is ignored.',
-    'acquire ignores the unknown option "ttl". Did you mean ttlMs?',
-    expect.stringMatching(/"retries". Its options are ttlMs, waitMs/),
     expect.stringMatching(/no event "lost"/),
+    'renew ignores the unknown option "ttl". Did you mean ttlMs?',
+    'release ignores the unknown option "keep". Did you mean keepMs?',
+    'close ignores the unknown option "grace". Did you mean graceMs?',
   ]);
 });
 

@@ -1,6 +1,6 @@
 /** The lock that a caller gets. It checks the arguments, and leaves the rest to its claim. */
 import { HoldfastError, LockLostError, quote, sessionBound } from '../errors.ts';
-import { checkOptions, keepMsOf, metadataJson, ttlOf, warnOnce } from '../options.ts';
+import { keepMsOf, metadataJson, ttlOf, warnOfUnknownOptions, warnOnce } from '../options.ts';
 import * as Op from '../protocol/ops.ts';
 import type { Claim } from './claim.ts';
 import { dispose, report } from './disposal.ts';
@@ -45,7 +45,7 @@ export class HeldLock implements Lock {
 
   async renew(options: RenewOptions = {}): Promise<void> {
     this.#assertNotOver();
-    checkOptions('renew', options, ['ttlMs', 'metadata']);
+    warnOfUnknownOptions('renew', options, ['ttlMs', 'metadata']);
     await this.#claim.renew(ttlOf(options.ttlMs) ?? 0, metadataJson(options.metadata));
   }
 
@@ -57,7 +57,7 @@ export class HeldLock implements Lock {
 
   release(options?: ReleaseOptions): Promise<void> {
     // When `release` is used as a listener, its argument is a signal name or an event.
-    if (options?.constructor === Object) checkOptions('release', options, ['keepMs']);
+    if (options?.constructor === Object) warnOfUnknownOptions('release', options, ['keepMs']);
     try {
       if (keepMsOf(options?.keepMs) > 0 && this.#claim instanceof BoundClaim) throw sessionBound();
     } catch (error) {
