@@ -79,11 +79,7 @@ export function optionsOf(flags: LoadFlags): Drive {
     processes: 1,
   };
   checkSettings(settings);
-  const limits = {
-    p95Ms: flags.p95,
-    achieved: flags.achieved,
-    isRejectable: workload.expect.length > 0,
-  };
+  const limits = { p95Ms: flags.p95, achieved: flags.achieved };
   const demand = demandOf(settings, processes);
   const warnings = warningsOf(flags, settings, demand);
   return { settings, processes, limits, demand, warnings, startAt, readsMetrics: flags.metrics };

@@ -7,7 +7,6 @@ export interface Tally {
   readonly seconds: number;
   /** The rate that the user asked for, times the duration; undefined for a closed loop. */
   readonly planned: number | undefined;
-  /** The results of 0.9.0 have none. */
   readonly demand: Demand | undefined;
   /** The sum of the demand's slack. */
   readonly slack: number;

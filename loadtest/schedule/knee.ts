@@ -16,8 +16,6 @@ export interface StepLimits {
   readonly p95Ms: number;
   /** The minimum share of due ops that must get a response, from 0 to 1. */
   readonly achieved: number;
-  /** Whether the workload expects rejections. */
-  readonly isRejectable: boolean;
 }
 
 export function stepTargetsOf({ achieved, p95Ms }: StepLimits): Targets {
@@ -83,8 +81,6 @@ export class Knee {
     const total = (of: 'sent' | 'answered' | 'rejected' | 'skipped' | 'errors'): number =>
       sum(this.seconds.map((second) => second[of] ?? 0));
     const histograms = this.seconds.map((second) => second.histogram);
-    // 0.9.0 didn't count the ops that would have followed a rejection.
-    const areSkipsUnknown = demand === undefined && this.limits.isRejectable;
     return {
       ...{ seconds, planned, isStep: true, unsent: 0, byKind: undefined },
       demand: demand && { ...demand, warmupSeconds: settleSecondsOf(stretch, demand.cycleSeconds) },
@@ -92,7 +88,7 @@ export class Knee {
       offered: total('sent'),
       achieved: total('answered') - total('rejected'),
       rejected: total('rejected'),
-      skipped: areSkipsUnknown ? Math.max(0, planned - total('sent')) : total('skipped'),
+      skipped: total('skipped'),
       errors: total('errors'),
       allErrors: total('errors'),
       latency: latencyOf(addUp(histograms, 2)),

@@ -9,15 +9,13 @@ export function tallyOf(result: LoadResult, planned: number | undefined): Tally 
   const { seconds, demand, unsent, latency, sentByKind, skippedByKind } = result;
   const rejected = sum(Object.values(result.refusals));
   const offered = result.offered * seconds;
-  // 0.9.0 didn't count the ops that would have followed a rejection, so the rejections must explain what is missing.
-  const unknownSkips = rejected > 0 ? Math.max(0, (planned ?? 0) - offered) : 0;
   return {
     ...{ seconds, planned, demand, offered, unsent, rejected, latency },
     // Its usual cycle has two frames.
     slack: demand ? sum(Object.values(demand.slack)) : 2 * result.opsPerFrame * result.processes,
     isStep: false,
     achieved: result.achieved * seconds,
-    skipped: skippedByKind ? sum(Object.values(skippedByKind)) : unknownSkips,
+    skipped: sum(Object.values(skippedByKind ?? {})),
     byKind: sentByKind && skippedByKind && addCounts([sentByKind, skippedByKind]),
     errors: measuredErrorsOf(result),
     allErrors: errorsOf(result),

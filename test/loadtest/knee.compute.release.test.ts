@@ -3,7 +3,7 @@ import { Knee } from '../../loadtest/schedule/knee.ts';
 import type { Stretch } from '../../loadtest/schedule/rate.ts';
 import { RunningSecond, type Second } from '../../loadtest/results/timeline.ts';
 
-const LIMITS = { p95Ms: 25, achieved: 0.99, isRejectable: false };
+const LIMITS = { p95Ms: 25, achieved: 0.99 };
 const STEPS: Stretch[] = [100, 200, 300].map((rate) => ({ seconds: 3, from: rate, to: rate }));
 
 function second(atSeconds: number, sent: number, responded: number, latencyMs: number): Second {
@@ -35,8 +35,8 @@ test('a step with too few responses is not sustained, however fast they were', (
 });
 
 test('if acquires may be rejected, a step is judged by the ops that were sent', () => {
-  const knee = new Knee(STEPS, { ...LIMITS, isRejectable: true });
-  for (let at = 1; at <= 3; at++) expect(knee.see(second(at, 60, 60, 5))).toBe(true);
+  const knee = new Knee(STEPS, LIMITS);
+  for (let at = 1; at <= 3; at++) expect(knee.see({ ...second(at, 60, 60, 5), skipped: 40 })).toBe(true);
   expect(knee.rate).toBe(100);
 });
 
@@ -50,7 +50,7 @@ test.each([
   [20, { achieved: 40, held: true }],
   [60, { achieved: 0, held: false }],
 ])('%i expected rejections among 60 responses are not throughput', (rejected, step) => {
-  const knee = new Knee(STEPS, { ...LIMITS, isRejectable: true });
-  for (let at = 1; at <= 3; at++) knee.see({ ...second(at, 60, 60, 5), rejected });
+  const knee = new Knee(STEPS, LIMITS);
+  for (let at = 1; at <= 3; at++) knee.see({ ...second(at, 60, 60, 5), rejected, skipped: 40 });
   expect(knee.found).toMatchObject([step]);
 });

@@ -10,7 +10,7 @@ import { newResult } from './slo/found.ts';
 const folder = useFolder();
 const plan = {
   stretches: [{ seconds: 2, from: 500, to: 500 }],
-  limits: { p95Ms: 25, achieved: 0.99, isRejectable: false },
+  limits: { p95Ms: 25, achieved: 0.99 },
 };
 
 function json(id: string, more: Partial<DriverResult> = {}): string {

@@ -1,5 +1,4 @@
 /** `holdfast blocked`: who waits for whom, and possible deadlocks. */
-import { HoldfastError } from '../../client/index.ts';
 import { queryOf } from '../../client/transport/reading.ts';
 import type { Cycle, WaitedLock, Waits } from '../../protocol/responses.ts';
 import { Exit } from '../exit.ts';
@@ -21,16 +20,12 @@ const LAYOUT: Layout = { text: ['WAITER', 'FOR', 'HELD BY', ...PRINCIPALS], opti
 /** The server lists no more waiters of one lock. */
 const WAITERS_SHOWN_MAX = 100;
 const NO_OWNER = '(no owner)';
-const TOO_OLD = 'The server is too old for holdfast blocked: upgrade it to 0.13.0 or later';
 
 /** Returns the exit code, which is 0 only if the search was complete. */
 export async function blocked(prefix: string | undefined, flags: BlockedFlags): Promise<number> {
   const query = queryOf({ prefix, limit: flags.limit, standbys: flags.standbys ? 'true' : undefined });
   const read = clusterReader(flags);
-  const waits = await withinRateLimit(() => read<Waits>(`/v1/waits?${query}`)).catch((error: unknown) => {
-    const isUnknown = error instanceof HoldfastError && error.code === 'not_found';
-    throw isUnknown ? new HoldfastError('server_too_old', TOO_OLD) : error;
-  });
+  const waits = await withinRateLimit(() => read<Waits>(`/v1/waits?${query}`));
   if (flags.json) writeJson(waits);
   else writeText(waits);
   if (waits.missing.length === 0) return 0;

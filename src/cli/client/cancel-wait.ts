@@ -1,5 +1,5 @@
 /** `holdfast cancel-wait`: makes the waits of one owner for one lock fail. */
-import { badRequest, HoldfastError } from '../../client/errors.ts';
+import { badRequest } from '../../client/errors.ts';
 import { changedPathMessage, lockPath } from '../../client/transport/lock-path.ts';
 import type { Cancelled, LockState } from '../../protocol/responses.ts';
 import { ClusterReader } from './cluster-reader.ts';
@@ -13,8 +13,6 @@ export interface CancelWaitFlags extends ServiceFlags {
   readonly reason: string;
 }
 
-const TOO_OLD = 'The server is too old for holdfast cancel-wait: upgrade it to 0.14.0 or later';
-
 export async function cancelWait(name: string, flags: CancelWaitFlags): Promise<void> {
   const { owner, reason } = flags;
   const reader = new ClusterReader(flags);
@@ -22,10 +20,7 @@ export async function cancelWait(name: string, flags: CancelWaitFlags): Promise<
   // The read finds a server that responds, and shows that the path leads to this lock.
   const state = await withinRateLimit(() => reader.read<LockState>(path));
   if (state.name !== name) throw badRequest(changedPathMessage(reader.server.url, name));
-  const text = await reader.post(`${path}/cancel-wait`, { owner, reason }, 200).catch((error: unknown) => {
-    const isUnknown = error instanceof HoldfastError && error.code === 'not_found';
-    throw isUnknown ? new HoldfastError('server_too_old', TOO_OLD) : error;
-  });
+  const text = await reader.post(`${path}/cancel-wait`, { owner, reason }, 200);
   const { cancelled } = JSON.parse(text) as Cancelled;
   if (flags.json) writeJson({ cancelled });
   else if (cancelled === 0)

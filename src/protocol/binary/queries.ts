@@ -61,7 +61,7 @@ export interface BusiestQuery extends TopQuery {
 export interface WaitsQuery {
   readonly type: 'waits';
   readonly readable: Uint8Array;
-  /** Narrows `readable` (prefix-filter.ts). 0.13.0 ignores it. */
+  /** Narrows `readable` (prefix-filter.ts). */
   readonly prefixFilter: Uint8Array;
   /** Begins with `readable`. */
   readonly prefix: Uint8Array;

@@ -33,8 +33,8 @@ export interface TopLock {
 export interface TopResponse {
   /** The minute of the newest counts, in minutes since 1970. */
   readonly minute: number;
-  /** The last minute in which the worker took a slot, whose earlier counts may be gone. 0.13.0 doesn't say. */
-  readonly tookSlotIn?: number;
+  /** The last minute in which the worker took a slot, whose earlier counts may be gone. */
+  readonly tookSlotIn: number;
   readonly locks: readonly TopLock[];
   /** The slots that the response covers. */
   readonly slots: readonly number[];

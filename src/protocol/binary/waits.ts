@@ -50,12 +50,12 @@ export interface WaitsResponse {
   /** The slots that were searched. */
   readonly slots: readonly number[];
   readonly locks: readonly WorkersLock[];
-  /** By the key of a lock. Not a member of the lock, because 0.13.0 would show that. Absent from its responses. */
-  readonly unlisted?: readonly (readonly [key: string, Unlisted])[];
-  /** Locks with the wanted prefix were left out, to bound the response. For 0.13.0: any locks. */
+  /** By the key of a lock. */
+  readonly unlisted: readonly (readonly [key: string, Unlisted])[];
+  /** Locks with the wanted prefix were left out, to bound the response. */
   readonly isTruncated: boolean;
   /** Locks that may be part of a cycle were left out. */
-  readonly isSearchCut?: boolean;
+  readonly isSearchCut: boolean;
   /** The clients of some waiters are reconnecting, so it is unknown whether they are standbys. */
   readonly lacksWaiters: boolean;
 }

@@ -1,16 +1,11 @@
-import { readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { ROOT } from '../../../harness/servers/holdfast.ts';
 import { useServer } from '../../client/live/server.ts';
 import { succeed } from '../../e2e/api/jobs.ts';
 import { HttpClient, jobPath } from '../../e2e/http.ts';
 import { holdfast, type Ran } from '../command.ts';
-import { useWorkspaces } from './workspace.ts';
 
 const live = useServer();
-const newWorkspace = useWorkspaces(live);
 
 const http = (): HttpClient => new HttpClient(live.server.url);
 const jobs = (...args: string[]): Promise<Ran> =>
@@ -61,19 +56,5 @@ describe('holdfast jobs', () => {
       stderr: expect.stringContaining('is running'),
     });
     expect(await jobs('show', '..')).toMatchObject({ code: 64 });
-  });
-
-  it("carries the markers of 0.11.0 over, with the changelog's command", async () => {
-    const [, line] = /`(holdfast ls \|.*jobs skip.*?)`/.exec(
-      readFileSync(join(ROOT, 'CHANGELOG.md'), 'utf8'),
-    )!;
-    const firings = [
-      ['carried', '2027-01-31'],
-      ['-a "b" \\ $c *', " 03:00 ü #once='x' "],
-    ];
-    for (const [name, key] of firings) await http().acquire(`${name}#once=${key}`, { ttlMs: 86_400_000 });
-    const shell = newWorkspace().start('sh', ['-c', line]);
-    expect([(await shell.exited).code, shell.stderr]).toEqual([0, '']);
-    for (const [name, key] of firings) expect(await codeOf(name, key)).toBe('already_succeeded');
   });
 });

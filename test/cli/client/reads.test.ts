@@ -32,14 +32,6 @@ it('get retries during a failover, but not a rejected key', async () => {
   await expect(get('a', { url })).rejects.toMatchObject({ code: 'unauthenticated' });
 });
 
-it('blocked says that a server without its route is too old', async () => {
-  const url = await serve(problem(404, 'not_found'));
-  await expect(blocked(undefined, { url })).rejects.toMatchObject({
-    code: 'server_too_old',
-    message: expect.stringContaining('0.13.0'),
-  });
-});
-
 it('blocked does not call a busy lock free while its next grant is being stored', async () => {
   const waiters = [{ owner: 'next', mode: 'exclusive', waitedMs: 2_000 }];
   const locks = [{ name: 'hot', holders: [], holderCount: 1, waiters, queueLength: 1 }];

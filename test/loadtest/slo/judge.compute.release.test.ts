@@ -106,7 +106,7 @@ describe('a profile', () => {
     );
   });
 
-  test('is inconclusive if 0.9.0 sent half of its rate', () => {
+  test('is inconclusive if the driver sent half of its rate', () => {
     const verdict = judge(newFound({ runs: [newRun({ offered: 250, achieved: 250 })] }));
     expect(missedText(verdict)).toEqual([expect.stringContaining('sent 250 of the 500 ops/s')]);
     expect(verdictText(verdict, false)).toBe('inconclusive');

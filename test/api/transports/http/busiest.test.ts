@@ -9,7 +9,7 @@ const [anyone] = new Authenticator(undefined).lockingPrincipals();
 const scope = ListScope.of(anyone, Buffer.alloc(0))!;
 
 function ranked(...workers: TopLock[][]) {
-  const responses = workers.map((locks) => ({ minute: 0, slots: [], locks }));
+  const responses = workers.map((locks) => ({ minute: 0, tookSlotIn: 0, slots: [], locks }));
   return busiestOf({ by: 'contention', limit: 10, isHistory: false }, scope, responses, 0).locks;
 }
 

@@ -61,7 +61,7 @@ export function historyOf(
   });
   const sums = new Map(locks.map((lock) => [lock, sum(lock.counts)]));
   locks.sort((a, b) => sums.get(b)! - sums.get(a)! || (a.name < b.name ? -1 : 1));
-  const completeFrom = Math.max(from, ...responses.map(({ tookSlotIn = 0 }) => tookSlotIn + 1));
+  const completeFrom = Math.max(from, ...responses.map(({ tookSlotIn }) => tookSlotIn + 1));
   return {
     by: by as TopHistory['by'],
     stepMs: STEP_MS,
