@@ -226,6 +226,11 @@ const LACKING: Readonly<Record<string, string>> = {
   sessions: 'the owners of some sessions could not be read',
 };
 
+/** Returns undefined for the id of a process. */
+function explain(missing: string): string | undefined {
+  return missing.startsWith('shard:') ? `${missing.replace(':', ' ')} is down` : LACKING[missing];
+}
+
 /** Explains the field `missing` of a report, unless it is empty. `what` begins the sentence. */
 export function Incomplete({
   missing,
@@ -235,8 +240,8 @@ export function Incomplete({
   readonly what: string;
 }) {
   if (missing.length === 0) return null;
-  const silent = missing.filter((one) => LACKING[one] === undefined).length;
-  const reasons = missing.flatMap((one) => LACKING[one] ?? []);
+  const silent = missing.filter((one) => explain(one) === undefined).length;
+  const reasons = missing.flatMap((one) => explain(one) ?? []);
   if (silent > 0) reasons.unshift(`${counted(silent, 'process', 'processes')} did not respond`);
   return (
     <p class="state warn">

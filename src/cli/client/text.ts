@@ -66,7 +66,11 @@ const LACKING: Readonly<Record<string, string>> = {
 
 /** Explains the field `missing` of a report. */
 export function showMissing(missing: readonly string[]): string {
-  const reasons = missing.map((one) => LACKING[one] ?? `process ${one} did not respond`);
+  const reasons = missing.map((one) =>
+    one.startsWith('shard:')
+      ? `${one.replace(':', ' ')} is down`
+      : (LACKING[one] ?? `process ${one} did not respond`),
+  );
   return `incomplete: ${printable(reasons.join('; '))}`;
 }
 

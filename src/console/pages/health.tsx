@@ -30,6 +30,12 @@ export function Health({ cluster, activity, rates }: HealthProps) {
   if (cluster.rejection ?? activity.rejection)
     problems.push({ isBad: true, text: 'Health is unknown, because the service did not report its state.' });
   const failing = jobs.value?.items.filter(hasFailures) ?? [];
+  const unlisted = jobs.value?.missing ?? [];
+  if (unlisted.length > 0)
+    problems.push({
+      isBad: false,
+      text: `The jobs of shard ${unlisted.join(' and ')} could not be checked.`,
+    });
   // A key may monitor the cluster without the right to read jobs.
   const isForbidden = jobs.rejection?.status === 403;
   if (problems.length > 0 || failing.length > 0 || (jobs.rejection && !isForbidden)) {

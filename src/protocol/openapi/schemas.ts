@@ -182,7 +182,7 @@ export const lockList = z.object({ locks: z.array(lockState), nextCursor: z.stri
 const topCount = z.int().min(0);
 const missing = z
   .array(z.string())
-  .describe('Empty if the result is complete. Else the ids of the processes that did not respond, or slots');
+  .describe('Empty if the result is complete. Else shard:NAME, the ids of processes that did not respond, or slots');
 export const topLocks = z.object({
   by: z.enum(TOP_ORDERS),
   windowMs: durationMs.describe('The period over which waited and taken are counted'),

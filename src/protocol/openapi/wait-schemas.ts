@@ -22,5 +22,5 @@ export const waits = z.object({
   cycles: z.array(cycle),
   missing: z
     .array(z.string())
-    .describe('Empty if the result is complete. Else process ids, or slots, claims, waiters or sessions'),
+    .describe('Empty if the result is complete. Else shard:NAME, process ids, or slots, claims, waiters or sessions'),
 });

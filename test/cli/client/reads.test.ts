@@ -32,6 +32,16 @@ it('get retries during a failover, but not a rejected key', async () => {
   await expect(get('a', { url })).rejects.toMatchObject({ code: 'unauthenticated' });
 });
 
+it('blocked names a shard that is down, and exits with 75', async () => {
+  const url = await serve([200, { locks: [], cycles: [], truncated: false, missing: ['shard:s1', 'p7'] }]);
+  const write = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+  onTestFinished(() => write.mockRestore());
+  expect(await blocked(undefined, { url })).toBe(75);
+  expect(write.mock.calls).toEqual([
+    ['holdfast: incomplete: shard s1 is down; process p7 did not respond\n'],
+  ]);
+});
+
 it('blocked does not call a busy lock free while its next grant is being stored', async () => {
   const waiters = [{ owner: 'next', mode: 'exclusive', waitedMs: 2_000 }];
   const locks = [{ name: 'hot', holders: [], holderCount: 1, waiters, queueLength: 1 }];

@@ -43,5 +43,6 @@ describe.skipIf(etcdMissing)('with a shard down', () => {
       expect(await page.locator('.state.good').count(), name).toBe(0);
       expect(await page.getByText('overload').count(), name).toBe(0);
     }
+    await page.getByText('The jobs of shard s1 could not be checked.').waitFor();
   });
 });

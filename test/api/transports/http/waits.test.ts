@@ -44,6 +44,24 @@ test.each(['/v1/waits', '/v1/top?by=held', '/v1/top?by=contention', '/v1/top/his
   },
 );
 
+test.each(['/v1/waits', '/v1/top?by=held', '/v1/top/history'])(
+  '%s names a shard that is down, although the worker still has its slots',
+  async (path) => {
+    const report = (up: boolean) =>
+      rig.front.core.workerMessage(0, {
+        kind: 'shard',
+        shard: 's1',
+        up,
+        reason: 'no answer',
+        detail: 'gone',
+      });
+    report(false);
+    expect((await call(rig, 'GET', path)).body.missing).toEqual(['shard:s1']);
+    report(true);
+    expect((await call(rig, 'GET', path)).body.missing).toEqual([]);
+  },
+);
+
 test('more locks than one response can have are reported as truncated', async () => {
   await contend(Array.from({ length: LIMITS.listLimitMax + 5 }, (_, i) => `many/${i}`));
   const all = await report('?limit=1000');
