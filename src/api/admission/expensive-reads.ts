@@ -3,7 +3,8 @@
  * which bounds what they can put ahead of other ops in this thread, on the links and in the workers.
  *
  *   waiting ──a permit is free, and no lighter caller waits──► running ──► responded
- *      └── it has waited too long, or is the heaviest of too many ──► `overloaded`
+ *      ├── it has waited too long, or is the heaviest of too many ──► `overloaded`
+ *      └── it has waited too long behind requests that wait for slots ──► `moving`
  *
  * Callers are charged in time. A principal, or without keys an address, pays for the time that its requests run, so
  * busy principals get equal shares. Among its requests, those go first whose connection and query have had the
@@ -34,7 +35,7 @@ export interface ExpensiveRead {
   readonly waiting: boolean;
   onOver: ((body: string | undefined) => void) | undefined;
   guard(step: () => void): void;
-  fault(code: 'overloaded', detail: string): void;
+  fault(code: 'overloaded' | 'moving', detail: string): void;
 }
 
 /** The share of this thread's time for starting requests, when some do all their work, and for `onThread`. */
@@ -43,6 +44,7 @@ const SHARE = 1 / 4;
 const AHEAD_MS = 20;
 const QUERY_CHARACTERS_MAX = 256;
 const TOO_MANY = 'Too many requests like this one are waiting. Try again later, and less often.';
+export const BEHIND_MOVE = 'Earlier listings are waiting for slots that are changing owners. Try again soon.';
 
 interface Request {
   readonly exchange: ExpensiveRead;
@@ -66,6 +68,8 @@ export class ExpensiveReads {
   private working = 0;
   private workingSince = 0;
   private timer: Timer | undefined;
+  /** When a running request last found slots without an owner (monotonic ms). */
+  private awaitedSlotsAt = -Infinity;
 
   constructor(settings: ExpensiveReadsSettings) {
     this.settings = settings;
@@ -94,6 +98,15 @@ export class ExpensiveReads {
     if (this.waiting.size > LIMITS.expensiveReadsWaitingMax)
       this.shed(this.first((a, b) => compare(b, a) <= 0));
     if (this.timer === undefined) this.schedule();
+  }
+
+  /** A running request keeps its permit while it waits for slots. That delays others, but is no overload. */
+  awaitsSlots(): void {
+    this.awaitedSlotsAt = this.settings.clock.now();
+  }
+
+  hasAwaitedSlotsSince(time: number): boolean {
+    return this.awaitedSlotsAt >= time;
   }
 
   /** Runs and charges work that a running request does on this thread after its start. It must not wait for I/O. */
@@ -165,7 +178,8 @@ export class ExpensiveReads {
     const { clock } = this.settings;
     for (const request of this.waiting) {
       if (clock.now() < request.arrivedAt + this.waitMsMax) break;
-      this.shed(request);
+      if (this.hasAwaitedSlotsSince(request.arrivedAt)) request.exchange.fault('moving', BEHIND_MOVE);
+      else this.shed(request);
     }
     while (this.waiting.size > 0 && this.mayStart(clock.now()))
       this.start(this.first((a, b) => compare(a, b) < 0));

@@ -21,7 +21,7 @@
  */
 import type { Routing } from '../../../cluster/routing/routing.ts';
 import { nextBackoffMs } from '../../../platform/backoff.ts';
-import type { Clock } from '../../../platform/clock.ts';
+import type { Clock, Timer } from '../../../platform/clock.ts';
 import { CODES, type ErrorCode } from '../../../platform/errors.ts';
 import { LIMITS } from '../../../platform/limits.ts';
 import {
@@ -37,6 +37,7 @@ import { renderHeld } from '../../../protocol/claim-fields.ts';
 import { decodeText } from '../../../protocol/field-checks.ts';
 import { renderState } from '../../../protocol/json/response.ts';
 import type { QueryOf } from '../../../protocol/openapi/routes.ts';
+import type { ExpensiveReads } from '../../admission/expensive-reads.ts';
 import type { Rejection } from '../../admission/gate.ts';
 import type { Connections } from '../../connections/connections.ts';
 import type { Identity } from '../../identity/identity.ts';
@@ -126,16 +127,29 @@ export function listRequestOf(listed: Listed, query: ListQuery, slots: number): 
   );
 }
 
-/** @param signal the caller has left, so the result no longer matters */
+/**
+ * @param signal the caller has left, so the result no longer matters
+ * @param reads where the request has its permit
+ */
 export async function listPage(
   context: ListingContext,
   identity: Identity,
   request: ListRequest,
   signal: AbortSignal,
+  reads?: Pick<ExpensiveReads, 'awaitsSlots'>,
 ): Promise<Page | Rejection> {
   const scope = ListScope.of(identity, request.prefix);
   if (scope === undefined) return { code: 'forbidden', detail: identity.rejectTo('read') };
-  const page = await new Listing(context, identity, request, scope, signal).run();
+  const overdue = new AbortController();
+  const endAt = context.clock.now() + context.requestTimeoutMs;
+  let timer: Timer | undefined;
+  const onWait = (): void => {
+    reads?.awaitsSlots();
+    // Each retry has a timeout of its own.
+    timer ??= context.clock.after(endAt - context.clock.now(), () => overdue.abort());
+  };
+  const listing = new Listing(context, identity, request, scope, AbortSignal.any([signal, overdue.signal]));
+  const page = await listing.run(onWait).finally(() => timer?.cancel());
   return 'members' in page || CODES[page.code].status === 503 ? page : { ...page, code: 'shard_unavailable' };
 }
 
@@ -146,6 +160,8 @@ class Listing {
   private readonly scope: ListScope;
   private readonly signal: AbortSignal;
   private readonly receivedAt: number;
+  /** When the current attempt began. Workers reject an old query as `overloaded`, so a retry must be a new one. */
+  private attemptedAt: number;
   /** The locks of the earlier steps, in order, and those of this step. */
   private listed: Found[] = [];
   private found: Found[] = [];
@@ -178,10 +194,10 @@ class Listing {
     this.signal = signal;
     this.from = query.from;
     this.covered = new Uint8Array(context.routing.slots);
-    this.receivedAt = context.clock.now();
+    this.receivedAt = this.attemptedAt = context.clock.now();
   }
 
-  async run(): Promise<Page | Rejection> {
+  async run(onWait: () => void): Promise<Page | Rejection> {
     const { context, query, receivedAt, signal } = this;
     const needsFilter = query.withSessions && query.owner.length > 0;
     const filter = needsFilter ? await searchSessions(context, query.owner, receivedAt, signal) : undefined;
@@ -191,7 +207,9 @@ class Listing {
       if (step === 'shardDown') return shardsDown([...this.down.values()]);
       if ('shown' in step) return this.render(step);
       if (!UNSERVED.has(step.code) || !this.hasTimeToRetry) return step;
+      onWait();
       await this.backOff();
+      this.attemptedAt = context.clock.now();
       if (signal.aborted) return { code: 'cancelled', detail: '' };
       if (context.connections.closed.aborted) return { code: 'draining', detail: '' };
     }
@@ -225,7 +243,7 @@ class Listing {
       withSessions,
       sessionFilter,
     });
-    op.receivedAt = this.receivedAt;
+    op.receivedAt = this.attemptedAt;
     const pages = await queryTerms(this.context, op, shares, this.signal);
     if (pages.code !== undefined) return { code: pages.code, detail: '' };
     for (const page of pages.body) this.addPage(page);

@@ -129,16 +129,13 @@ export class Http {
       getLock: (exchange, _, query) => this.get(exchange, query),
       verifyLock: (exchange) => this.submitLockOp(exchange, new OneRequest(Kind.verify)),
       getLockHistory: this.expensive((exchange, query) => this.historyOf(exchange, query)),
-      listLocks: this.shared(
-        (exchange, query) => this.list(exchange, 'locks', query),
-        settings.gate.listings,
-      ),
+      listLocks: this.listing('locks', settings.gate.listings),
       getTopLocks: this.shared((exchange, query) => this.top(exchange, query, { isHistory: false })),
       getTopLocksHistory: this.shared((exchange, query) => this.top(exchange, query, { isHistory: true })),
       getWaits: this.shared((exchange, query) => this.waits(exchange, query)),
       runBatch: (exchange) => this.batch(exchange),
 
-      listJobs: this.shared((exchange, query) => this.list(exchange, 'jobs', query)),
+      listJobs: this.listing('jobs', new ExpensiveReads(settings)),
       getJob: this.expensive((exchange, query) => this.job(exchange, query)),
       resetFiring: (exchange) => this.submitLockOp(exchange, new OneRequest(Kind.jobReset)),
       skipFiring: (exchange) => this.submitLockOp(exchange, new OneRequest(Kind.jobSkip)),
@@ -299,8 +296,11 @@ export class Http {
     if (request.name !== undefined) submitOne(this.settings, exchange, request, query);
   }
 
-  private list(exchange: Exchange, listed: Listed, query: ListQuery): void {
-    if (this.passesRestrictions(exchange, Kind.list)) submitListing(this.settings, exchange, listed, query);
+  private listing(listed: Listed, reads: ExpensiveReads): RouteHandler<ListQuery> {
+    return this.shared((exchange, query) => {
+      if (this.passesRestrictions(exchange, Kind.list))
+        submitListing(this.settings, exchange, listed, query, reads);
+    }, reads);
   }
 
   private job(exchange: Exchange, query: QueryOf<'getJob'>): void {

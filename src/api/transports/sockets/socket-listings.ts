@@ -3,7 +3,7 @@
  * one at a time, each as an expensive read (api/admission/expensive-reads.ts).
  *
  *   queued ──the one before has ended──► waiting for a permit ──► running ──► responded
- *      └── too many, too late, or the client has not read the last page ──► `overloaded`
+ *      └── too many, too late, or the client has not read the last page ──► `overloaded`, or `moving` behind a move
  */
 import type { ErrorCode, Problem } from '../../../platform/errors.ts';
 import { Kind } from '../../../platform/op.ts';
@@ -11,7 +11,7 @@ import type { Fields } from '../../../protocol/json/fields.ts';
 import type { JsonRequest } from '../../../protocol/json/request.ts';
 import { checkParameters, NOT_A_CURSOR } from '../../../protocol/openapi/parameters.ts';
 import { ROUTES } from '../../../protocol/openapi/routes.ts';
-import type { ExpensiveRead } from '../../admission/expensive-reads.ts';
+import { BEHIND_MOVE, type ExpensiveRead } from '../../admission/expensive-reads.ts';
 import type { Arrival } from '../../admission/gate.ts';
 import { listPage, type ListRequest, listRequestOf } from '../../multi-step/listing/listing.ts';
 import type { ClientId, RequestHost } from './json-requests.ts';
@@ -112,7 +112,9 @@ export class SocketListings {
       const isLate = clock.now() - listing.receivedAt > gate.listings.waitMsMax;
       if (isLate || this.writer.unsentBytes > UNSENT_BYTES_MAX) {
         this.open.delete(listing.clientId);
-        this.shed(listing, isLate ? TOO_MANY : UNREAD);
+        if (isLate && gate.listings.hasAwaitedSlotsSince(listing.receivedAt))
+          this.fault(listing, 'moving', BEHIND_MOVE);
+        else this.shed(listing, isLate ? TOO_MANY : UNREAD);
       } else this.start(listing);
     }
   }
@@ -135,7 +137,7 @@ export class SocketListings {
       context.connections.onError(error);
     };
     const run = async (): Promise<void> => {
-      const page = await listPage(context, arrival.identity, request, signal);
+      const page = await listPage(context, arrival.identity, request, signal, context.gate.listings);
       end(() => {
         if ('members' in page) host.respond(clientId, 200, page.members, inArray);
         else if (page.code === 'overloaded') this.shed(listing, page.detail);

@@ -126,7 +126,8 @@ export class Entrance {
     const { op, name, ...fields } = request;
     if (op === 'list') {
       const query = { limit: LIMITS.listLimitDefault, ...fields };
-      context.gate.listings.submit(exchange, () => submitListing(context, exchange, 'locks', query));
+      const { listings } = context.gate;
+      listings.submit(exchange, () => submitListing(context, exchange, 'locks', query, listings));
     } else if (op === 'wait.cancel') {
       exchange.readBody = (_, take) => take(fields);
       this.cancelWait(exchange, name!);
