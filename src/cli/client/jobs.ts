@@ -30,8 +30,8 @@ export async function ls(prefix: string | undefined, flags: ServiceFlags): Promi
   if (jobs.length === 0) return printHint('No job has a record.');
   const rows = jobs
     .sort((a, b) => (a.name < b.name ? -1 : 1))
-    .map(({ name, last }) => [name, ...rowOf(last)]);
-  writeTable({ header: ['NAME', ...HEADER], rows, layout: LAYOUT });
+    .map(({ name, last, failing }) => [name, ...rowOf(last), failing ? 'failing' : '']);
+  writeTable({ header: ['NAME', ...HEADER, 'STATE'], rows, layout: LAYOUT });
 }
 
 export async function show(name: string, flags: ServiceFlags): Promise<void> {

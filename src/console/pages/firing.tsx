@@ -6,8 +6,15 @@ import type { Firing } from '../../protocol/responses.ts';
 
 export const FIRING_COLUMNS = ['Outcome', 'Started', '#Duration', 'Ran on', '#Attempts'];
 
-/** @param now until when a running firing is counted, in ms since 1970 */
-export function FiringCells({ firing, now }: { readonly firing: Firing; readonly now: number }) {
+interface FiringCellsProps {
+  readonly firing: Firing;
+  /** Until when a running firing is counted, in ms since 1970. */
+  readonly now: number;
+  /** The job's latest attempt that has ended did not succeed. */
+  readonly isFailing?: boolean | undefined;
+}
+
+export function FiringCells({ firing, now, isFailing }: FiringCellsProps) {
   const { outcome, skipped, owner, startedAt, endedAt, attempts } = firing;
   const hasRun = attempts > 0;
   const ms = Math.max(0, (endedAt === null ? now : Date.parse(endedAt)) - Date.parse(startedAt));
@@ -16,6 +23,7 @@ export function FiringCells({ firing, now }: { readonly firing: Firing; readonly
     <>
       <td>
         <b class={tone}>{skipped ? 'skipped' : outcome}</b>
+        {isFailing && !hasFailed(firing) && <b class="bad"> after a failure</b>}
         {!hasRun && owner !== '' && (
           <>
             {' '}

@@ -119,7 +119,7 @@ function JobTable({ view: { prefix, cursor, page: wanted }, jobs, now }: JobTabl
         caption={`${counted(jobs.length, 'job')}, ${failing === 0 ? 'none' : count(failing)} failed or lost`}
         columns={['Job', 'Latest firing', ...FIRING_COLUMNS, 'Failed in 24 h']}
       >
-        {items.map(({ name, last, failed }) => (
+        {items.map(({ name, last, failing: isFailing, failed }) => (
           <tr key={name}>
             <th scope="row">
               <a href={linkToJob(name)}>
@@ -129,7 +129,7 @@ function JobTable({ view: { prefix, cursor, page: wanted }, jobs, now }: JobTabl
             <td>
               <Name text={last.key} />
             </td>
-            <FiringCells firing={last} now={now} />
+            <FiringCells firing={last} now={now} isFailing={isFailing} />
             <td class="bad">{failed && <FailedKeys {...failed} />}</td>
           </tr>
         ))}

@@ -14,9 +14,9 @@ export function hasFailed({ outcome }: Firing): boolean {
   return outcome === 'failed' || outcome === 'lost';
 }
 
-/** Whether its latest firing has failed, or another in the last 24 hours. */
-export function hasFailures({ last, failed }: Job): boolean {
-  return failed !== undefined || hasFailed(last);
+/** Whether it has failed in the last 24 hours, or has not succeeded since a failure. */
+export function hasFailures({ last, failing, failed }: Job): boolean {
+  return failed !== undefined || (failing ?? hasFailed(last));
 }
 
 /** Returns one section of the jobs: those with failures first, then running ones, each by name. */

@@ -24,8 +24,14 @@ const failed = z
   .object({ count: z.int().min(1), firings: z.array(firing).describe('The newest five') })
   .optional()
   .describe('The firings that failed or were lost in the last 24 hours, and have not run again');
+const failing = z
+  .boolean()
+  .optional()
+  .describe(
+    'The latest attempt that has ended did not succeed, also if another is running. Absent while a process of 0.14.0 owns the job',
+  );
 export const jobList = z.object({
-  jobs: z.array(z.object({ name, last: firing, failed })),
+  jobs: z.array(z.object({ name, last: firing, failing, failed })),
   nextCursor,
   missing: z.array(z.string()).optional().describe('With `partial`: the shards that are down, and left out'),
 });

@@ -24,9 +24,27 @@ describe('holdfast jobs', () => {
       await documentOf('/v1/jobs?prefix=shown/'),
     );
     expect((await jobs('ls', 'shown/')).stdout).toMatch(
-      /^shown\/bericht ü\ttue\trunning\tweb-1\t\S+Z\t\t1\n$/,
+      /^shown\/bericht ü\ttue\trunning\tweb-1\t\S+Z\t\t1\t\n$/,
     );
     expect((await jobs('show', name)).stdout).toMatch(/^tue\t.*\nmon\\u202e\tsucceeded\t\t\S+Z\t\S+s\t1\n$/);
+  });
+
+  it('marks a failed job while it runs again, until an attempt succeeds', async () => {
+    const attempt = async (firing: string) => {
+      const headers = { 'holdfast-lock-token': (await http().acquire('nightly', { firing })).body.lockToken };
+      return (outcome: string) => http().call('DELETE', `/v1/locks/nightly?outcome=${outcome}`, { headers });
+    };
+    const listed = async () => (await http().call('GET', '/v1/jobs?prefix=nightly')).body.jobs[0];
+    let end = await attempt('mon');
+    // First a retry, then the next firing.
+    for (const firing of ['mon', 'tue']) {
+      await end('failed');
+      end = await attempt(firing);
+      expect(await listed()).toMatchObject({ last: { key: firing, outcome: 'running' }, failing: true });
+    }
+    expect((await jobs('ls', 'nightly')).stdout).toMatch(/^nightly\ttue\trunning\t.*\tfailing\n$/);
+    await end('succeeded');
+    expect(await listed()).toMatchObject({ failing: false });
   });
 
   it('reads all pages', async () => {

@@ -48,12 +48,19 @@ test('a failure shows while the next firing runs, also on the overview', async (
   const page = await scene.open('#/jobs?prefix=backup');
   await page
     .getByRole('table', { name: '1 job, 1 failed' })
-    .getByRole('row', { name: /tuesday running .* monday$/ })
+    .getByRole('row', { name: /tuesday running after a failure .* monday$/ })
     .waitFor();
   await page.getByRole('link', { name: 'Overview' }).click();
   await page.getByText(/failed: backup/).waitFor();
   expect(await page.getByText('No problem found').count()).toBe(0);
   expect(await barriersOn(page)).toEqual([]);
+});
+
+test('a failure shows while its own firing is retried', async () => {
+  await run('retried', 'monday', 'failed');
+  await run('retried', 'monday');
+  const page = await scene.open('#/jobs?prefix=retried');
+  await page.getByRole('table', { name: '1 job, 1 failed' }).getByText('after a failure').waitFor();
 });
 
 test('an admin skips a failed firing, and resets an old success', async () => {

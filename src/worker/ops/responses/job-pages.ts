@@ -84,7 +84,8 @@ export class JobsPage {
       this.hasEndedEarly = this.isFull;
       if (this.hasEndedEarly) return;
       const job = table!.jobs.get(key)!;
-      const members = renderFiring(lastOf(table!, job, now)) + this.renderFailed(table!, job, now);
+      const last = renderFiring(lastOf(table!, job, now));
+      const members = `${last},"failing":${job.isFailing}${this.renderFailed(table!, job, now)}`;
       addJobEntry(this.bytes, number, Buffer.from(key, 'latin1'), Buffer.from(members, 'latin1'));
       this.jobs++;
     }
