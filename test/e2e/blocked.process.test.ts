@@ -17,6 +17,7 @@ const CALLERS = {
   lägerhaus: { rights: ['lock'] },
   reader: { rights: ['read'] },
   counter: { rights: ['read'], prefixes: ['stock/', 'shelf/'] },
+  pooled: { rights: ['admin'], namespace: 'pooled' },
   tenant: { rights: ['admin'], namespace: 'other' },
 };
 type Caller = keyof typeof CALLERS;
@@ -76,6 +77,12 @@ beforeAll(async () => {
   await enqueue('orders', 'leader', { owner: 'b' }, { 'holdfast-standby': 'true' });
   await enqueue('orders', 'job', { owner: 'a', firing: 'today', lockToken: randomUUID() });
 
+  // And these, if semaphores did.
+  const pool = { ...LONG, mode: 'semaphore', limit: 2 };
+  for (const owner of ['a', 'b']) await as('pooled').acquire('pool', { ...pool, owner });
+  for (const owner of ['a', 'b']) await enqueue('pooled', 'pool', { ...pool, owner });
+  await until(async () => (await as('pooled').get('pool')).body.queueLength === 2);
+
   // Only its session names the stock service.
   const { sessionId } = (
     await as('lägerhaus').call('POST', '/v1/sessions', { body: { ...LONG, owner: STOCK } })
@@ -117,6 +124,13 @@ test('the report has the longest wait first, the cycle, and no standby', async (
   const all = await report('reader', '?standbys=true');
   const standbys = all.locks.filter(({ waiters }) => waiters[0].standby).map(({ name }) => name);
   expect([standbys.sort(), all.cycles]).toEqual([['job', 'leader'], cycles]);
+});
+
+test('replicas that hold and await a busy semaphore are no deadlock', async () => {
+  expect(await report('pooled')).toMatchObject({ locks: [{ name: 'pool' }], cycles: [], missing: [] });
+  // The gauge of the oldest wait covers all namespaces.
+  for (const owner of ['a', 'b'])
+    await as('pooled').call('POST', '/v1/locks/pool/cancel-wait', { body: { owner, reason: 'done' } });
 });
 
 test('callers see only their own locks and cycles, and only admins see principals', async () => {

@@ -59,3 +59,11 @@ export interface WaitsResponse {
   /** The clients of some waiters are reconnecting, so it is unknown whether they are standbys. */
   readonly lacksWaiters: boolean;
 }
+
+/**
+ * A waiter for a semaphore needs only some of its holders to finish, and replicas that share a busy one all hold and
+ * wait at once. So a cycle through a semaphore with several permits shows nothing.
+ */
+export function countsInCycles(limit = 0): boolean {
+  return limit <= 1;
+}

@@ -14,7 +14,13 @@ import type { Op } from '../../../platform/op.ts';
 import { writeJsonResponse } from '../../../protocol/binary/json-response.ts';
 import { PrefixFilter } from '../../../protocol/binary/prefix-filter.ts';
 import type { WaitsQuery } from '../../../protocol/binary/queries.ts';
-import type { Claimant, Unlisted, WaitsResponse, WorkersLock } from '../../../protocol/binary/waits.ts';
+import {
+  type Claimant,
+  countsInCycles,
+  type Unlisted,
+  type WaitsResponse,
+  type WorkersLock,
+} from '../../../protocol/binary/waits.ts';
 import { decodeText } from '../../../protocol/field-checks.ts';
 import type { ScannedSlots } from '../activity/longest-held.ts';
 import { committedHolders, describeHeld, describeWaiter, holderOf, identify } from './describe-claims.ts';
@@ -32,6 +38,7 @@ interface Found {
   readonly longestMs: number;
   /** It has the wanted prefix. Other locks serve only to find cycles. */
   readonly isWanted: boolean;
+  readonly mayBeInCycle: boolean;
 }
 
 /** Writes the response to `op`, which carries `query`, into `round`. Yields between steps, and returns its cost. */
@@ -104,16 +111,17 @@ class Search {
       if (!this.prefixes.mayMatch(Buffer.from(key, 'latin1'))) continue;
       const isWanted = key.startsWith(this.wanted);
       const longestMs = this.longestWaitMs(slot, lock, isWanted, now);
-      if (longestMs >= (isWanted ? 0 : LIMITS.cycleWaitMsMin))
-        this.found.push({ slot: slot.number, hash: slot.hash(row), key, longestMs, isWanted });
+      const mayBeInCycle = longestMs >= LIMITS.cycleWaitMsMin && countsInCycles(slot.limit(row));
+      if (mayBeInCycle || (isWanted && longestMs >= 0))
+        this.found.push({ slot: slot.number, hash: slot.hash(row), key, longestMs, isWanted, mayBeInCycle });
     }
     if (this.found.length > 4 * LIMITS.listLimitMax)
       for (const found of this.ranked().splice(2 * LIMITS.listLimitMax)) this.leaveOut(found);
   }
 
-  leaveOut({ isWanted, longestMs }: Found): void {
+  leaveOut({ isWanted, mayBeInCycle }: Found): void {
     this.isTruncated ||= isWanted;
-    this.isCut ||= longestMs >= LIMITS.cycleWaitMsMin;
+    this.isCut ||= mayBeInCycle;
   }
 
   /** The wanted locks first, and among equals the longest wait. */
@@ -174,7 +182,7 @@ function unlistedOf(slot: Slot, row: number, shown: readonly number[], now: numb
     const client = slot.extras.attached.get(waiter);
     return client?.isStandby === false && waitedMs(slot, waiter, client, now) >= LIMITS.cycleWaitMsMin;
   };
-  if (!shown.some(countsInCycle)) return { holders: [], waiters: [] };
+  if (!countsInCycles(slot.limit(row)) || !shown.some(countsInCycle)) return { holders: [], waiters: [] };
   const holders = committedHolders(slot, row, Infinity)
     .slice(LIMITS.waitersShownMax)
     .filter((holder) => heldFor(slot, holder, now) >= LIMITS.cycleWaitMsMin);

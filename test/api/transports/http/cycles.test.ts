@@ -18,9 +18,16 @@ test('two readers that both want to write block each other', () => {
   ]);
 });
 
-test('two replicas that take turns with a busy semaphore are no cycle', () => {
+test('two replicas that take turns with a busy lock are no cycle', () => {
   const holders = ['a', 'b'].map((owner) => ({ owner, heldMs: 1_000 }));
   expect(findCycles([{ ...lock('mail', [], ['a', 'b']), holders }])).toEqual([]);
+});
+
+test('a semaphore counts only if it has a single permit, however long its claims last', () => {
+  expect(findCycles([{ ...lock('mail', ['a', 'b'], ['a', 'b']), limit: 2 }])).toEqual([]);
+  const other = lock('x', ['b'], ['a']);
+  expect(findCycles([other, { ...lock('pool', ['a'], ['b']), limit: 2 }])).toEqual([]);
+  expect(findCycles([other, { ...lock('pool', ['a'], ['b']), limit: 1 }])).toHaveLength(1);
 });
 
 test('a ring of 20,000 owners is one cycle', () => {

@@ -1,5 +1,6 @@
 /** Finds possible deadlocks: owners of which each waits for a lock that the next one holds. */
 import { LIMITS } from '../../../../platform/limits.ts';
+import { countsInCycles } from '../../../../protocol/binary/waits.ts';
 import type { Cycle } from '../../../../protocol/responses.ts';
 import type { Held, Waiter } from '../../../../protocol/claim-fields.ts';
 
@@ -7,6 +8,7 @@ const CYCLES_MAX = 100;
 
 interface Lock {
   readonly name: string;
+  readonly limit?: number | undefined;
   readonly holders: readonly (Pick<Held, 'heldMs'> & { readonly owner: string })[];
   readonly waiters: readonly Pick<Waiter, 'owner' | 'waitedMs' | 'standby'>[];
 }
@@ -24,7 +26,7 @@ interface Step {
  * can be exponentially many. Cycles through earlier locks come first.
  */
 export function findCycles(locks: readonly Lock[]): Cycle[] {
-  const awaited = awaitedLocks(locks);
+  const awaited = awaitedLocks(locks.filter(({ limit }) => countsInCycles(limit)));
   const stepOf = (owner: string): Step => ({ owner, blockers: blockersOf(owner, awaited), lock: '' });
   const cycles: Cycle[] = [];
   /** For each owner that was visited: its index in the path, or -1 once the search has left it. */
@@ -66,8 +68,8 @@ function awaitedLocks(locks: readonly Lock[]): Map<string, Set<Lock>> {
 }
 
 /**
- * The other owners that hold what `owner` waits for, and that wait themselves. A young claim doesn't count: the
- * replicas that share a busy semaphore all hold and wait at once, but each of their claims soon ends.
+ * The other owners that hold what `owner` waits for, and that wait themselves. A young claim doesn't count: replicas
+ * that take turns with busy locks all hold and wait at once, but each of their claims soon ends.
  */
 function* blockersOf(
   owner: string,
