@@ -65,7 +65,7 @@ interface ReasonFieldProps {
 export function ReasonField({ value, onInput }: ReasonFieldProps) {
   return (
     <>
-      <label for="reason">Reason (shown in the history, if the service keeps an audit log)</label>
+      <label for="reason">Reason (for the service's log and the history)</label>
       <input
         id="reason"
         required

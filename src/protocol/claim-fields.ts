@@ -54,11 +54,13 @@ export const identity = z.object({
   principal: z.string().optional().describe('Only for admins'),
   ownerUnknown: z.boolean().optional().describe("The owner of the claim's session could not be read"),
 });
+export const waitId = z.int().min(1).describe('Names one wait for this lock, for cancel-wait');
 /** `waitedMs` is absent while the waiter's client is reconnecting. */
 export const waiter = all
   .pick({ owner: true, mode: true, permits: true, waitedMs: true })
   .partial({ waitedMs: true })
   .extend({
+    waitId: waitId.optional().describe('For cancel-wait. Absent while a process of 0.14.0 owns the lock'),
     waitedAtLeast: atLeast,
     standby: z.boolean().optional().describe('The wait lasts for ever by design'),
     ...identity.shape,

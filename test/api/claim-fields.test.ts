@@ -95,7 +95,8 @@ test('every encoder writes the declared fields', async () => {
     const rival = { name, owner, mode: mode === 'shared' ? 'exclusive' : mode, limit, permits: limit };
     expectFields(holder, (await ask('acquire', rival)).holder, { ...values, owner });
     await ask('acquire', { ...rival, waitMs: LIMITS.waitMsMax });
-    expectFields(timedWaiter, (await ask('get', { name, waiters: true })).waiters[0], { ...times, ...rival });
+    const queued = { ...times, ...rival, waitId: expect.any(Number) };
+    expectFields(timedWaiter, (await ask('get', { name, waiters: true })).waiters[0], queued);
   }
   for (const [schema, fields] of seen) expect(fields).toEqual(new Set(Object.keys(schema.shape)));
 });

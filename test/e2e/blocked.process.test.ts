@@ -149,9 +149,10 @@ test('the gauge and the commands lead to the wait, whose cancellation ends the d
   await until(async () => (await oldestWaitSeconds()) >= 5);
   const rowsOf = (text: string): string[][] => text.split('\n').map((row) => row.split('\t'));
   const time = expect.stringMatching(/^[\dms]+$/);
+  const id = expect.stringMatching(/^\d+$/);
   expect(rowsOf(await holdfast('reader', 'blocked'))).toEqual([
-    [ORDERS, time, 'stock/7', STOCK, time],
-    [STOCK, time, 'order/42', ORDERS, time],
+    [ORDERS, time, 'stock/7', STOCK, time, '', '', id],
+    [STOCK, time, 'order/42', ORDERS, time, '', '', id],
     [`Possible deadlock: ${ORDERS} → stock/7 → ${STOCK} → order/42 → ${ORDERS}`],
     [''],
   ]);
@@ -162,8 +163,8 @@ test('the gauge and the commands lead to the wait, whose cancellation ends the d
 
   const cancelling = ['cancel-wait', 'order/42', '--owner', STOCK, '--reason', 'deadlock with orders'];
   await expect(holdfast('orders', ...cancelling)).rejects.toMatchObject({ code: 77 });
-  expect(JSON.parse(await holdfast('tenant', ...cancelling, '--json'))).toEqual({ cancelled: 0 });
-  await holdfast('oncall', ...cancelling);
+  expect(JSON.parse(await holdfast('tenant', ...cancelling, '--json'))).toEqual({ cancelled: 0, waits: [] });
+  expect(rowsOf(await holdfast('oncall', ...cancelling))).toEqual([[id, STOCK, 'lägerhaus'], ['']]);
   expect((await stockGetsOrder).body).toMatchObject({ code: 'cancelled_by_admin', retryable: false });
   expect(await report('reader')).toMatchObject({
     locks: [{ name: 'stock/7', holders: [{ owner: STOCK }] }],

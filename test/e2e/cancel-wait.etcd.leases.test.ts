@@ -22,11 +22,10 @@ describe.skipIf(etcdMissing)('cancelling waits', () => {
 
   beforeAll(async () => {
     await stage.open();
-    owner = await stage.start({ args: COMMON });
+    owner = await stage.start({ args: [...COMMON, '--audit', 'audit'] });
     gateway = await stage.start({ args: [...COMMON, '--role', 'gateway'] });
     http = new HttpClient(gateway.url);
     socket = await JsonSocket.open(owner.wsUrl);
-    await until(async () => (await http.call('GET', '/v1/cluster')).body.upgrade.final);
   }, PROVISION_MS);
 
   afterAll(() => {
@@ -52,6 +51,7 @@ describe.skipIf(etcdMissing)('cancelling waits', () => {
     await queued(name, LIMITS.waitersMax);
     expect((await cancel(name, { owner: 'stuck', reason: 'a test' })).body).toEqual({
       cancelled: own.length,
+      waits: own.map(() => ({ waitId: expect.any(Number), owner: 'stuck' })),
     });
     for (const response of await Promise.all(own))
       expect(response).toMatchObject({ status: 409, code: 'cancelled_by_admin', retryable: false });
@@ -69,14 +69,45 @@ describe.skipIf(etcdMissing)('cancelling waits', () => {
     };
     await queued('named', 3);
     for (const [label, response] of Object.entries(waits)) {
-      expect((await cancel('named', { owner: label, reason: 'a test' })).body).toEqual({ cancelled: 1 });
+      expect((await cancel('named', { owner: label, reason: 'a test' })).body).toMatchObject({
+        waits: [{ owner: label }],
+      });
       expect((await response).code).toBe('cancelled_by_admin');
     }
+  });
+
+  it('ends only the wait with the given id, which must also have the given owner', async () => {
+    await http.acquire('single', LONG);
+    const [, second] = [wait('single', { owner: 'twin ü' }), wait('single', { owner: 'twin ü' })];
+    await queued('single', 2);
+    const ids = async (): Promise<number[]> =>
+      (await http.call('GET', '/v1/locks/single?waiters=true')).body.waiters.map((one: any) => one.waitId);
+    const [kept, waitId] = await ids();
+    expect((await cancel('single', { waitId, owner: 'other', reason: 'a test' })).body.cancelled).toBe(0);
+    const cancelling = ['cancel-wait', 'single', '--wait-id', String(waitId), '--reason', 'a test'];
+    expect(await command(...cancelling)).toEqual({ code: 0, stdout: `${waitId}\ttwin ü\n`, stderr: '' });
+    expect((await second).code).toBe('cancelled_by_admin');
+    expect((await command(...cancelling)).stderr).toBe(`holdfast: no wait ${waitId} remains for "single"\n`);
+    expect(await ids()).toEqual([kept]);
+    expect((await command('cancel-wait', 'single', '--reason', 'a test')).code).toBe(64);
+  });
+
+  it('has an author in the history without keys, so that no reason looks like a timeout', async () => {
+    await http.acquire('recorded', LONG);
+    const waiting = wait('recorded', { owner: 'a' });
+    await queued('recorded', 1);
+    await cancel('recorded', { owner: 'a', reason: 'timeout' });
+    await waiting;
+    const [newest] = (await http.call('GET', '/v1/locks/recorded/history')).body.events;
+    expect(newest).toMatchObject({ event: 'withdrawn', by: 'anonymous', why: 'timeout' });
   });
 
   it.each([
     [{ reason: 'a test' }, '/owner'],
     [{ owner: 7, reason: 'a test' }, '/owner'],
+    [{ waitId: '7', reason: 'a test' }, '/waitId'],
+    [{ waitId: null, owner: 'a', reason: 'a test' }, '/waitId'],
+    [{ owner: null, reason: 'a test' }, '/owner'],
     [{ owner: 'a' }, '/reason'],
     [{ owner: 'a', reason: '  ' }, '/reason'],
     [{ owner: 'a', reason: null }, '/reason'],
@@ -90,7 +121,10 @@ describe.skipIf(etcdMissing)('cancelling waits', () => {
     const running = command('run', 'deploy', '--owner', 'cron', '--', 'true');
     await queued('deploy', 1);
     const cancelling = ['cancel-wait', 'deploy', '--owner', 'cron', '--reason', 'a test'];
-    expect(await command(...cancelling, '--json')).toMatchObject({ code: 0, stdout: '{"cancelled":1}\n' });
+    expect(await command(...cancelling)).toMatchObject({
+      code: 0,
+      stdout: expect.stringMatching(/^\d+\tcron\n$/),
+    });
     expect(await running).toMatchObject({
       code: 75,
       stderr: expect.stringContaining('An admin has cancelled'),

@@ -1,5 +1,5 @@
 /**
- * An admin ends the waits of one owner for one lock.
+ * An admin ends one wait for a lock, or all waits of one owner.
  *
  *   read the queue ─► look up the owners of its sessions ─► cancel each matching waiter by its number
  *
@@ -11,12 +11,25 @@ import { CODES, codeOfWire, type ErrorCode } from '../../platform/errors.ts';
 import type { Op } from '../../platform/op.ts';
 import { queryOp } from '../../protocol/binary/queries.ts';
 import type { QueuedWaiter, QueueResponse } from '../../protocol/binary/waits.ts';
-import { decodeText } from '../../protocol/field-checks.ts';
+import type { Cancelled } from '../../protocol/responses.ts';
 import { askForJson, type Result } from '../connections/ask.ts';
 import type { Coordinator } from './coordination.ts';
 import { fanOut } from './fan-out.ts';
 import { type InternalCalls, RetryOn } from './internal-calls.ts';
 import { SessionOwners, sessionOf } from './listing/session-owners.ts';
+
+/** Which waits end. At least one member is set, and a wait must match both. */
+export interface WantedWaits {
+  readonly waitId: number | undefined;
+  readonly owner: string | undefined;
+}
+
+type EndedWaits = Cancelled['waits'];
+
+/** A waiter with the owner that reports show: its own, or else that of its session. */
+interface Matching extends QueuedWaiter {
+  readonly shownOwner: string;
+}
 
 export class WaitCanceller {
   private readonly routing: Routing;
@@ -30,20 +43,21 @@ export class WaitCanceller {
   }
 
   /**
-   * Resolves with the number of waits that ended. After any code but `outcome_unknown`, none has.
-   * @param op of kind cancelWait, without a waiter's number. It is changed, and used until the promise settles
+   * Resolves with the waits that ended. After any code but `outcome_unknown`, none has.
+   * @param op of kind cancelWait, without a waiter's number or owner. It is changed, and used until the promise settles
    */
-  async cancel(op: Op): Promise<Result<number>> {
+  async cancel(op: Op, wanted: WantedWaits): Promise<Result<EndedWaits>> {
     this.routing.locator.locate(op);
     const queue = await this.readQueue(op);
     if (queue.code !== undefined) return queue;
-    const { waiters } = queue.body;
+    const waiters = queue.body.waiters.filter(({ number }) => number === (wanted.waitId ?? number));
     const namespace = op.bytes.subarray(op.keyAt, op.keyAt + op.namespaceLength);
     const owners = new SessionOwners(this.sessions, namespace, op.receivedAt);
     const code = await owners.load(waiters.map((waiter) => ({ session: sessionOf(waiter) })));
     if (code !== undefined) return { code: code === 'outcome_unknown' ? 'shard_unavailable' : code };
-    const owner = decodeText(op.bytes, op.ownerAt, op.ownerLength);
-    const matching = waiters.filter((waiter) => (waiter.owner || owners.find(sessionOf(waiter))) === owner);
+    const matching = waiters
+      .map((waiter) => ({ ...waiter, shownOwner: waiter.owner || owners.find(sessionOf(waiter))! }))
+      .filter(({ shownOwner }) => shownOwner === (wanted.owner ?? shownOwner));
     return this.cancelEach(op, matching.reverse());
   }
 
@@ -69,28 +83,44 @@ export class WaitCanceller {
     return result.code === 'outcome_unknown' ? { code: 'shard_unavailable' } : result;
   }
 
-  private cancelEach(op: Op, waiters: readonly QueuedWaiter[]): Promise<Result<number>> {
-    const { promise, resolve } = Promise.withResolvers<Result<number>>();
-    const { ownerLength } = op;
+  private cancelEach(op: Op, waiters: readonly Matching[]): Promise<Result<EndedWaits>> {
+    const { promise, resolve } = Promise.withResolvers<Result<EndedWaits>>();
+    const request = op.bytes;
     const failures = new Set<ErrorCode>();
-    let cancelled = 0;
+    const ended = new Set<Matching>();
     fanOut({
       items: waiters,
       send: ({ number, owner }, done) => {
         op.waiterNumber = number;
-        op.ownerLength = owner === '' ? 0 : ownerLength;
+        op.setBytes(Buffer.concat([request, Buffer.from(owner)]));
+        op.ownerAt = request.length;
+        op.ownerLength = op.bytes.length - request.length;
         this.calls.callAt(op.slot, op, RetryOn.unserved, done);
       },
-      responded: (_, { response: { code } }) => {
-        if (code === 0) cancelled++;
+      responded: (waiter, { response: { code } }) => {
+        if (code === 0) ended.add(waiter);
         else if (code !== CODES.not_held.wire) failures.add(codeOfWire(code) ?? 'internal');
       },
       finished: () => {
         const [code] = failures;
-        if (code === undefined) resolve({ body: cancelled });
-        else resolve({ code: cancelled > 0 || failures.has('outcome_unknown') ? 'outcome_unknown' : code });
+        if (code === undefined)
+          resolve({
+            body: waiters
+              .filter((one) => ended.has(one))
+              .map(describe)
+              .reverse(),
+          });
+        else resolve({ code: ended.size > 0 || failures.has('outcome_unknown') ? 'outcome_unknown' : code });
       },
     });
     return promise;
   }
+}
+
+function describe({ number, shownOwner, principal }: Matching): EndedWaits[number] {
+  return {
+    waitId: number,
+    owner: shownOwner,
+    principal: principal && Buffer.from(principal, 'latin1').toString(),
+  };
 }

@@ -14,9 +14,12 @@ export interface BlockedFlags extends ServiceFlags {
   readonly standbys?: boolean;
 }
 
-const HEADER: Row = ['WAITER', 'WAITS', 'FOR', 'HELD BY', 'SINCE'];
 const PRINCIPALS: Row = ['WAITER PRINCIPAL', 'HOLDER PRINCIPAL'];
-const LAYOUT: Layout = { text: ['WAITER', 'FOR', 'HELD BY', ...PRINCIPALS], optional: PRINCIPALS };
+const HEADER: Row = ['WAITER', 'WAITS', 'FOR', 'HELD BY', 'SINCE', ...PRINCIPALS, 'WAIT ID'];
+const LAYOUT: Layout = {
+  text: ['WAITER', 'FOR', 'HELD BY', ...PRINCIPALS],
+  optional: [...PRINCIPALS, 'WAIT ID'],
+};
 /** The server lists no more waiters of one lock. */
 const WAITERS_SHOWN_MAX = 100;
 const NO_OWNER = '(no owner)';
@@ -35,10 +38,11 @@ export async function blocked(prefix: string | undefined, flags: BlockedFlags): 
 
 function writeText(waits: Waits): void {
   const rows = waits.locks.flatMap(rowsOf);
-  const hasPrincipals = rows.some((row) => row.slice(HEADER.length).some((cell) => cell !== ''));
-  const header = hasPrincipals ? [...HEADER, ...PRINCIPALS] : HEADER;
-  if (rows.length > 0)
-    writeTable({ header, rows: rows.map((row) => row.slice(0, header.length)), layout: LAYOUT });
+  const isPrincipal = (_: string, i: number): boolean => PRINCIPALS.includes(HEADER[i]);
+  // Scripts need each field at a fixed position, so only a terminal omits empty columns.
+  const showsAll = !isTerminal() || rows.some((row) => row.filter(isPrincipal).some((cell) => cell !== ''));
+  const shown = (row: Row): Row => row.filter((cell, i) => showsAll || !isPrincipal(cell, i));
+  if (rows.length > 0) writeTable({ header: shown(HEADER), rows: rows.map(shown), layout: LAYOUT });
   else if (waits.missing.length === 0 && !waits.truncated) printHint('Nobody is blocked.');
   if (waits.cycles.length > 0 && isTerminal()) process.stdout.write('\n');
   for (const cycle of waits.cycles) process.stdout.write(`Possible deadlock: ${printable(pathOf(cycle))}\n`);
@@ -62,6 +66,7 @@ function rowsOf(lock: WaitedLock): Row[] {
     showHeld(holder ?? {}),
     waiter.principal ?? '',
     holder?.principal ?? '',
+    String(waiter.waitId ?? ''),
   ]);
 }
 

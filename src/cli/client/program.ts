@@ -237,12 +237,19 @@ function addCancelWait(program: Command): void {
   clientCommand(
     program,
     'cancel-wait <lock>',
-    "make an owner's waits for a lock fail, as to end a deadlock (admin only). No holder loses a lock",
-    'holdfast cancel-wait order/42 --owner stock@web-5:902 --reason "deadlock with orders"',
+    'make waits for a lock fail, as to end a deadlock (admin only). No holder loses a lock',
+    `
+holdfast cancel-wait order/42 --wait-id 1799125172350018 --reason "deadlock with orders"
+holdfast cancel-wait order/42 --owner stock@web-5:902 --reason "deadlock with orders"`,
   )
-    .requiredOption(
+    .option(
+      '--wait-id <n>',
+      'end this one wait, as holdfast blocked shows it',
+      integer(1, Number.MAX_SAFE_INTEGER),
+    )
+    .option(
       '--owner <label>',
-      'the waiter, as holdfast blocked shows it; "" for those without an owner',
+      'end all waits of this owner, whatever their principal; "" for those without one',
     )
     .requiredOption('--reason <text>', 'reason to record in the history')
     .action((name: string, flags: CancelWaitFlags) =>

@@ -7,10 +7,12 @@ import { counted, lasted, waited } from '../format.ts';
 import { Empty, Incomplete, Loaded, LockLink, Name, Owner, Principal, Table } from '../parts.tsx';
 import { useLive } from '../state/live.ts';
 import { requestShared } from '../state/service.ts';
-import { CancelWaitCell, CancelWaitDialog, type Wait } from './cancel-wait.tsx';
+import { CancelWaitDialog, type Wait } from './cancel-wait.tsx';
 
 const EVERY_MS = 3_000;
 const ROWS_MAX = 10;
+/** Ending any one wait of a cycle is enough. */
+const BUTTONS_MAX = 4;
 
 export function Blocked({ mayCancel }: { readonly mayCancel: boolean }) {
   const [cancelled, setCancelled] = useState<Wait>();
@@ -25,11 +27,13 @@ export function Blocked({ mayCancel }: { readonly mayCancel: boolean }) {
         {(waits) => (
           <>
             {waits.cycles.map((cycle) => (
-              <Deadlock key={JSON.stringify(cycle)} cycle={cycle} />
+              <Deadlock
+                key={JSON.stringify(cycle)}
+                cycle={cycle}
+                onCancel={mayCancel ? setCancelled : undefined}
+              />
             ))}
-            {waits.locks.length > 0 && (
-              <WaitTable waits={waits} onCancel={mayCancel ? setCancelled : undefined} />
-            )}
+            {waits.locks.length > 0 && <WaitTable waits={waits} />}
             {waits.locks.length + waits.missing.length === 0 && <Empty>Nobody is blocked.</Empty>}
             <Incomplete missing={waits.missing} what="The list of waits" />
           </>
@@ -45,7 +49,7 @@ export function Blocked({ mayCancel }: { readonly mayCancel: boolean }) {
       </label>
       {cancelled && (
         <CancelWaitDialog
-          {...cancelled}
+          wait={cancelled}
           onEnd={(result) => {
             setCancelled(undefined);
             setReport(result);
@@ -56,7 +60,13 @@ export function Blocked({ mayCancel }: { readonly mayCancel: boolean }) {
   );
 }
 
-function Deadlock({ cycle: { owners, locks } }: { readonly cycle: Cycle }) {
+interface DeadlockProps {
+  readonly cycle: Cycle;
+  /** undefined if the caller may not cancel waits. */
+  readonly onCancel: ((wait: Wait) => void) | undefined;
+}
+
+function Deadlock({ cycle: { owners, locks }, onCancel }: DeadlockProps) {
   return (
     <p class="state warn">
       <span>
@@ -68,24 +78,22 @@ function Deadlock({ cycle: { owners, locks } }: { readonly cycle: Cycle }) {
         ))}
         <Name text={owners[0]} />
       </span>
+      {onCancel &&
+        owners.slice(0, BUTTONS_MAX).map((owner, i) => (
+          <button key={owner} type="button" onClick={() => onCancel({ name: locks[i], owner })}>
+            Cancel wait of <Name text={owner} />…
+          </button>
+        ))}
     </p>
   );
 }
 
-interface RowsProps {
-  /** undefined if the caller may not cancel waits. */
-  readonly onCancel: ((wait: Wait) => void) | undefined;
-}
-
-function WaitTable({ waits, onCancel }: RowsProps & { readonly waits: Waits }) {
+function WaitTable({ waits }: { readonly waits: Waits }) {
   return (
     <>
-      <Table
-        caption="Longest waits"
-        columns={['Waiter', '#Waits', 'For', 'Held by', '#Since', ...(onCancel ? ['Cancel'] : [])]}
-      >
+      <Table caption="Longest waits" columns={['Waiter', '#Waits', 'For', 'Held by', '#Since']}>
         {waits.locks.map((lock) => (
-          <WaitRow key={lock.name} lock={lock} onCancel={onCancel} />
+          <WaitRow key={lock.name} lock={lock} />
         ))}
       </Table>
       {waits.truncated && <p class="quiet">More locks have waiters. Choose “With waiters” to list them.</p>}
@@ -94,7 +102,7 @@ function WaitTable({ waits, onCancel }: RowsProps & { readonly waits: Waits }) {
 }
 
 /** One row for each lock, so that a long queue doesn't hide the other locks. */
-function WaitRow({ lock, onCancel }: RowsProps & { readonly lock: WaitedLock }) {
+function WaitRow({ lock }: { readonly lock: WaitedLock }) {
   const [first] = lock.waiters;
   const holder = lock.holders.at(0);
   const unnamed = lock.holderCount > 0 ? 'changing hands' : 'nobody';
@@ -117,7 +125,6 @@ function WaitRow({ lock, onCancel }: RowsProps & { readonly lock: WaitedLock }) 
         {lock.delayEndsInMs !== undefined && <span class="quiet"> (lock delay)</span>}
       </td>
       <td class="number">{holder && lasted(holder.heldMs, holder.heldAtLeast)}</td>
-      {onCancel && <CancelWaitCell name={lock.name} waiter={first} onCancel={onCancel} />}
     </tr>
   );
 }

@@ -1,48 +1,38 @@
-/** The button beside a waiter, and the dialog in which an admin ends all waits of its owner for the lock. */
+/** The dialog in which an admin ends one wait for a lock, or all waits of one owner. */
 import type { ComponentChildren } from 'preact';
 import { useRef, useState } from 'preact/hooks';
 import type { Waiter } from '../../protocol/claim-fields.ts';
-import type { Cancelled } from '../../protocol/responses.ts';
+import type { Cancelled, LockState } from '../../protocol/responses.ts';
 import { Confirm, ReasonField } from '../confirm.tsx';
 import { counted } from '../format.ts';
-import { Name, Owner } from '../parts.tsx';
+import { Loaded, Name, Owner, Principal } from '../parts.tsx';
+import { useLive } from '../state/live.ts';
 import { lockPath, readNamed, request } from '../state/service.ts';
 
-/** The waits to end. They are fixed when the dialog opens, while the rows behind it change. */
-export interface Wait {
+const EVERY_MS = 1_000;
+
+type NamedWait = Pick<Waiter, 'waitId' | 'owner' | 'principal'>;
+
+/** What to end: without a `waitId`, all waits of the owner. It is fixed when the dialog opens. */
+export interface Wait extends NamedWait {
   readonly name: string;
-  readonly owner: string;
 }
 
-interface CancelWaitCellProps {
-  readonly name: string;
-  readonly waiter: Pick<Waiter, 'owner' | 'ownerUnknown'>;
-  readonly onCancel: (wait: Wait) => void;
-}
-
-export function CancelWaitCell({ name, waiter: { owner, ownerUnknown }, onCancel }: CancelWaitCellProps) {
-  return (
-    <td class="action">
-      <button type="button" disabled={ownerUnknown} onClick={() => onCancel({ name, owner })}>
-        Cancel wait…
-      </button>
-    </td>
-  );
-}
-
-interface CancelWaitDialogProps extends Wait {
+interface CancelWaitDialogProps {
+  readonly wait: Wait;
   /** Receives a report, or undefined if the admin has changed nothing. */
   readonly onEnd: (report: ComponentChildren) => void;
 }
 
-export function CancelWaitDialog({ name, owner, onEnd }: CancelWaitDialogProps) {
+export function CancelWaitDialog({ wait, onEnd }: CancelWaitDialogProps) {
+  const { name, waitId, owner } = wait;
   const [reason, setReason] = useState('');
-  const cancelled = useRef(0);
+  const ended = useRef<Cancelled['waits']>([]);
   const cancel = async (): Promise<void> => {
     // Afterwards, it would be too late to learn that the path leads to another lock.
     await readNamed(lockPath(name), name);
     const path = `${lockPath(name)}/cancel-wait`;
-    cancelled.current = (await request<Cancelled>(path, 'POST', { owner, reason })).cancelled;
+    ended.current = (await request<Cancelled>(path, 'POST', { waitId, owner, reason })).waits;
   };
   return (
     <Confirm
@@ -53,17 +43,67 @@ export function CancelWaitDialog({ name, owner, onEnd }: CancelWaitDialogProps) 
       }
       action="Cancel the wait"
       onConfirm={cancel}
-      onClose={(isDone) => onEnd(isDone ? <Report cancelled={cancelled.current} /> : undefined)}
+      onClose={(isDone) => onEnd(isDone ? <Report waits={ended.current} /> : undefined)}
     >
-      <p>
-        Every call of <Owner owner={owner} /> that waits for this lock will fail. No holder loses a lock.
-      </p>
+      {waitId === undefined ? (
+        <WaitsOfOwner name={name} owner={owner} />
+      ) : (
+        <>
+          <p>This call will fail. No holder loses a lock.</p>
+          <WaitList waits={[wait]} label="The wait that ends" />
+        </>
+      )}
       <ReasonField value={reason} onInput={setReason} />
     </Confirm>
   );
 }
 
-function Report({ cancelled }: { readonly cancelled: number }) {
-  if (cancelled === 0) return <p class="warn">Nothing was cancelled: that owner was no longer waiting.</p>;
-  return <p class="good">{counted(cancelled, 'wait')} cancelled.</p>;
+function WaitsOfOwner({ name, owner }: Pick<Wait, 'name' | 'owner'>) {
+  const read = (): Promise<LockState> => readNamed(`${lockPath(name)}?waiters=true`, name);
+  const state = useLive(name, read, EVERY_MS);
+  return (
+    <>
+      <p>
+        Every call of <Owner owner={owner} /> that waits for this lock will fail. No holder loses a lock.
+      </p>
+      <Loaded live={state} what="the waits">
+        {({ waiters = [], queueLength }) => (
+          <>
+            <WaitList waits={waiters.filter((one) => one.owner === owner)} label="The waits that end" />
+            {queueLength > waiters.length && (
+              <p class="warn">
+                The queue has {counted(queueLength - waiters.length, 'further wait')}. Those of this owner end
+                too.
+              </p>
+            )}
+          </>
+        )}
+      </Loaded>
+    </>
+  );
+}
+
+function WaitList({ waits, label }: { readonly waits: readonly NamedWait[]; readonly label: string }) {
+  if (waits.length === 0) return null;
+  return (
+    <ul class="claims" aria-label={label} tabIndex={0}>
+      {waits.map(({ waitId, owner, principal }, i) => (
+        <li key={waitId ?? i}>
+          <Owner owner={owner} />
+          <Principal name={principal} /> {waitId && <span class="quiet unbroken">wait {waitId}</span>}
+        </li>
+      ))}
+    </ul>
+  );
+}
+
+function Report({ waits }: Pick<Cancelled, 'waits'>) {
+  // An earlier attempt, whose response was lost, may have ended it.
+  if (waits.length === 0) return <p>No such wait remains.</p>;
+  return (
+    <>
+      <p class="good">{counted(waits.length, 'wait')} cancelled:</p>
+      <WaitList waits={waits} label="The waits that have ended" />
+    </>
+  );
 }

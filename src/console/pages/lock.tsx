@@ -3,7 +3,7 @@ import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import { Result } from '../confirm.tsx';
 import type { LockHolder, LockState } from '../../protocol/responses.ts';
-import { CancelWaitCell, CancelWaitDialog, type Wait } from './cancel-wait.tsx';
+import { CancelWaitDialog, type Wait } from './cancel-wait.tsx';
 import { ForceDialog } from './force.tsx';
 import { History } from './history.tsx';
 import { elapsedMs, useLive, useNow } from '../state/live.ts';
@@ -60,7 +60,7 @@ export function LockPage({ name, mayForce }: LockPageProps) {
       {forced && (
         <ForceDialog name={name} holders={forced} queueLength={lock?.queueLength ?? 0} onEnd={dialogEnded} />
       )}
-      {cancelled && <CancelWaitDialog {...cancelled} onEnd={dialogEnded} />}
+      {cancelled && <CancelWaitDialog wait={cancelled} onEnd={dialogEnded} />}
     </>
   );
 }
@@ -193,8 +193,8 @@ function Queue({ lock, onCancel }: QueueProps) {
         ]}
       >
         {waiters.map((waiter, i) => (
-          // Rows are keyed by position, and waiters move up through them.
-          <tr key={i}>
+          // A focused button must stay with its wait while the queue moves up.
+          <tr key={waiter.waitId ?? i}>
             <td class="number">{i + 1}</td>
             <th scope="row">
               <Owner {...waiter} />
@@ -206,7 +206,17 @@ function Queue({ lock, onCancel }: QueueProps) {
               <Permits permits={waiter.permits} />
             </td>
             <td class="number">{waited(waiter)}</td>
-            {onCancel && <CancelWaitCell name={lock.name} waiter={waiter} onCancel={onCancel} />}
+            {onCancel && (
+              <td class="action">
+                <button
+                  type="button"
+                  disabled={waiter.ownerUnknown}
+                  onClick={() => onCancel({ ...waiter, name: lock.name })}
+                >
+                  Cancel wait…
+                </button>
+              </td>
+            )}
           </tr>
         ))}
       </Table>

@@ -37,7 +37,7 @@ export interface Unlisted {
 }
 
 export interface QueuedWaiter extends Claimant {
-  /** The number of the effect that queued it. */
+  /** The number of the effect that queued it, which callers know as `waitId`. */
   readonly number: number;
 }
 

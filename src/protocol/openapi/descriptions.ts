@@ -43,8 +43,10 @@ export const DESCRIPTIONS: Readonly<Record<RouteId, readonly string[]>> = {
     'Released.',
   ],
   cancelWait: [
-    'Needs the right `admin`. Each acquire of this `owner` that is in the queue fails with',
-    '`cancelled_by_admin`, and no holder is affected. An empty `owner` selects the waiters that have none.',
+    'Needs the right `admin`. The wait with this `waitId`, or each wait of this `owner`, fails with',
+    '`cancelled_by_admin`, and no holder is affected. With both fields, both must match. An `owner` selects',
+    'the waits of all principals, and an empty one those that have none. Waits that a client holds back',
+    'because the queue is full are not affected.',
     'A client that misses the rejection, because it is reconnecting, waits again at the end of the queue.',
   ],
   getLock: [

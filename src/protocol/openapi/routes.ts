@@ -199,7 +199,7 @@ export const ROUTES = {
   cancelWait: {
     method: 'POST',
     path: '/v1/locks/{name}/cancel-wait',
-    summary: "End an owner's waits for a lock",
+    summary: "End one wait for a lock, or all of an owner's",
     body: 'CancelWaitBody',
     responses: { 200: 'Cancelled' },
     errors: OP_ERRORS,

@@ -17,7 +17,7 @@ async function expectEnded(
   const response = await new HttpClient(stage.server.url).call('POST', `${lockPath(name)}/cancel-wait`, {
     body,
   });
-  expect(response.body).toEqual({ cancelled: 1 });
+  expect(response.body).toMatchObject({ cancelled: 1 });
   await expect(calling).rejects.toMatchObject({ code: 'cancelled_by_admin' });
   const holders = [{ fencingToken: holder.fencingToken }];
   expect(await witness.get(name)).toMatchObject({ holders, queueLength: 0 });

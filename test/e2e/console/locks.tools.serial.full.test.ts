@@ -67,24 +67,52 @@ test('a forced release spares a holder that the dialog has not shown, and names 
   expect(await barriersOn(page)).toEqual([]);
 });
 
-test.each([
-  ['#/lock/awaited', 'Queue, next waiter first'],
-  ['#/locks', 'Longest waits'],
-])("on %s, the button beside a waiter ends its owner's waits, and no claim", async (path, table) => {
+test('the button beside a waiter ends only that wait, and a repetition says that none remains', async () => {
   await scene.http.acquire('awaited', { ...LONG, owner: 'keeper' });
-  for (let i = 0; i < 2; i++) await enqueue('awaited', { ...LONG, owner: 'impatient' });
-  const page = await open(path);
-  const row = page.getByRole('table', { name: table }).getByRole('row', { name: 'impatient' }).first();
-  await pressByKeyboard(row.getByRole('button', { name: 'Cancel wait' }));
-  await page.getByRole('dialog').getByText('impatient').waitFor();
+  for (let i = 0; i < 3; i++) await enqueue('awaited', { ...LONG, owner: 'impatient' });
+  const ids = async (): Promise<number[]> =>
+    (await scene.http.call('GET', '/v1/locks/awaited?waiters=true')).body.waiters.map(
+      (one: any) => one.waitId,
+    );
+  const [first, second, third] = await ids();
+  const page = await open('#/lock/awaited');
+  const buttons = page.getByRole('table', { name: 'Queue' }).getByRole('button', { name: 'Cancel wait' });
+  await pressByKeyboard(buttons.nth(1));
+  await page.getByRole('dialog').getByText(`wait ${second}`).waitFor();
   expect(await barriersOn(page)).toEqual([]);
   await page.getByLabel('Reason').fill('a deadlock');
   await page.keyboard.press('Enter');
-  await page.locator('[role=status]:focus', { hasText: '2 waits cancelled.' }).waitFor();
-  expect((await scene.http.get('awaited')).body).toMatchObject({
-    holders: [{ owner: 'keeper' }],
-    queueLength: 0,
+  await page.locator('[role=status]:focus', { hasText: '1 wait cancelled:' }).waitFor();
+  expect([await ids(), await ownersOf('awaited')]).toEqual([[first, third], ['keeper']]);
+
+  await buttons.first().click();
+  await scene.http.call('POST', '/v1/locks/awaited/cancel-wait', {
+    body: { waitId: first, reason: 'earlier' },
   });
+  await page.getByLabel('Reason').fill('again');
+  await page.keyboard.press('Enter');
+  await page.getByText('No such wait remains.').waitFor();
+  expect(await ids()).toEqual([third]);
+  await scene.http.call('POST', '/v1/locks/awaited/cancel-wait', { body: { waitId: third, reason: 'done' } });
+});
+
+test("a deadlock's banner ends a wait in the cycle, and not that of an older bystander", async () => {
+  await acquire('left', { ...LONG, owner: 'alice' });
+  await acquire('right', { ...LONG, owner: 'bob' });
+  await enqueue('left', { ...LONG, owner: 'bystander' });
+  await enqueue('left', { ...LONG, owner: 'bob' });
+  await enqueue('right', { ...LONG, owner: 'alice' });
+  const page = await open('#/locks');
+  await pressByKeyboard(page.getByRole('button', { name: 'Cancel wait of bob' }));
+  await page.getByRole('list', { name: 'The waits that end' }).getByText('bob').waitFor();
+  expect(await barriersOn(page)).toEqual([]);
+  await page.getByLabel('Reason').fill('a deadlock');
+  await page.keyboard.press('Enter');
+  await page.getByRole('list', { name: 'The waits that have ended' }).getByText('bob').waitFor();
+  const { body } = await scene.http.call('GET', '/v1/locks/left?waiters=true');
+  expect(body.waiters).toMatchObject([{ owner: 'bystander' }]);
+  for (const [name, owner] of Object.entries({ left: 'bystander', right: 'alice' }))
+    await scene.http.call('POST', `/v1/locks/${name}/cancel-wait`, { body: { owner, reason: 'done' } });
 });
 
 test('a double click releases the holders once, and not the waiters who follow them', async () => {

@@ -125,6 +125,19 @@ describe.skipIf(etcdMissing || releaseMissing)('a rolling upgrade from the previ
     expect((await at(current).call('GET', '/v1/waits')).body.missing).toEqual([]);
   });
 
+  it('cancels a wait at either version, whichever owns the lock', async () => {
+    const owners = await Owners.read([etcd.endpoints]);
+    for (const owner of processes.places)
+      for (const front of processes.places) {
+        const { name } = held.find((one) => owners.addressOf(one.name) === owner.address)!;
+        const wait = at(front).acquire(name, { owner: 'stuck', waitMs: 60_000 });
+        await until(async () => (await at(front).get(name)).body.queueLength === 1);
+        const body = { owner: 'stuck', reason: 'a test' };
+        const response = await at(front).call('POST', `/v1/locks/${name}/cancel-wait`, { body });
+        expect([response.body.cancelled, (await wait).body.code]).toEqual([1, 'cancelled_by_admin']);
+      }
+  });
+
   it('can be rolled back: the old version reads what the new one wrote before it was killed', async () => {
     const [first, second] = processes.places;
     await first.kill();

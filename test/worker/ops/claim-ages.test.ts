@@ -79,7 +79,7 @@ it.each(Object.keys(CHANGES))('the times are true after %s', async (change) => {
   const near = (at: number) => expect.toSatisfy((ms: number) => Math.abs(rig.now - at - ms) < ERROR_MS);
   expect(await agesOf(rig)).toEqual({
     heldMs: near(grantedAt),
-    waiters: [{ owner: 'waiter', mode: 'exclusive', waitedMs: near(queuedAt) }],
+    waiters: [{ owner: 'waiter', mode: 'exclusive', waitId: expect.any(Number), waitedMs: near(queuedAt) }],
   });
   expect(await agesOf(rig, 'plain')).toEqual({ heldMs: near(grantedAt), waiters: [] });
   rig.checkRun();

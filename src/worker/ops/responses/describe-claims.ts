@@ -38,6 +38,7 @@ export function describeWaiter(slot: Slot, row: number, now: number): Waiter {
   return {
     ...labelsOf(slot, row),
     waitedMs: client && waitedMs(slot, row, client, now),
+    waitId: slot.fencingToken(row),
     waitedAtLeast: (client && slot.isUntimed(row)) || undefined,
     standby: client?.isStandby || undefined,
   };

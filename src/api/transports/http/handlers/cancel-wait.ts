@@ -1,15 +1,19 @@
 /** `POST /v1/locks/{name}/cancel-wait`. It reads a whole queue, so it waits for its turn like an expensive read. */
 import { LIMITS } from '../../../../platform/limits.ts';
 import { Kind, type Op } from '../../../../platform/op.ts';
+import { CallerBytes, DEFAULT_NAMESPACE } from '../../../../protocol/caller.ts';
 import { type Fields, FieldSource } from '../../../../protocol/json/fields.ts';
 import { OpBuilder } from '../../../../protocol/json/request.ts';
+import { waitId as WAIT_ID } from '../../../../protocol/claim-fields.ts';
 import type { Cancelled } from '../../../../protocol/responses.ts';
 import { ExpensiveReads } from '../../../admission/expensive-reads.ts';
-import { WaitCanceller } from '../../../multi-step/cancel-waits.ts';
+import { WaitCanceller, type WantedWaits } from '../../../multi-step/cancel-waits.ts';
 import type { Exchange } from '../exchange.ts';
 import { flowOf, type HttpContext } from './ops.ts';
 
 const PARTLY_DONE = 'Some of the waits may have ended. It is safe to try again.';
+/** In the audit trail, only its author tells a cancellation from other ends of a wait, so it always has one. */
+const WITHOUT_KEY = new CallerBytes({ namespace: DEFAULT_NAMESPACE, principal: 'anonymous' });
 
 export function cancelWaitHandler(
   context: HttpContext,
@@ -20,8 +24,9 @@ export function cancelWaitHandler(
       const op = opOf(exchange, name, fields);
       if (op === undefined || !isAdmitted(context, exchange, op)) return;
       op.setAddress(exchange.recordedAddress);
+      const wanted = { waitId: fields['waitId'], owner: fields['owner'] } as WantedWaits;
       turns.submit(exchange, () => {
-        respond(context, exchange, op).catch((error: unknown) => exchange.crashed(error));
+        respond(context, exchange, op, wanted).catch((error: unknown) => exchange.crashed(error));
       });
     });
   };
@@ -31,11 +36,14 @@ export function cancelWaitHandler(
 function opOf(exchange: Exchange, name: string | Uint8Array, fields: Fields): Op | undefined {
   // The op outlives this turn of the event loop, so it needs a builder of its own.
   const builder = new OpBuilder();
-  builder.begin(Kind.cancelWait, '', exchange.identity.caller);
+  const { caller } = exchange.identity;
+  builder.begin(Kind.cancelWait, '', caller.isAnonymous ? WITHOUT_KEY : caller);
   builder.nameBytes(Buffer.from(name), 'path/name');
-  builder.fields(fields, FieldSource.body, []);
-  const { owner, reason = '' } = fields;
-  if (owner === undefined) builder.problem('/owner', 'missing: the owner whose waits end');
+  builder.fields(fields, FieldSource.body, ['waitId']);
+  const { waitId, owner, reason = '' } = fields;
+  if (!WAIT_ID.optional().safeParse(waitId).success) builder.problem('/waitId', 'must be a positive integer');
+  if (waitId === undefined && owner === undefined)
+    builder.problem('/owner', 'missing: the owner whose waits end, or a waitId');
   if (builder.problems.length === 0 && (reason as string).trim() === '')
     builder.problem('/reason', 'missing: why the waits end');
   if (builder.problems.length === 0) return builder.op;
@@ -54,10 +62,15 @@ function isAdmitted(context: HttpContext, exchange: Exchange, op: Op): boolean {
   return rejection === undefined;
 }
 
-async function respond({ routing, coordinators }: HttpContext, exchange: Exchange, op: Op): Promise<void> {
-  const { code, body } = await new WaitCanceller(routing, coordinators.calls, coordinators.sessions).cancel(
-    op,
-  );
-  if (code === undefined) exchange.json(200, JSON.stringify({ cancelled: body } satisfies Cancelled));
+async function respond(
+  { routing, coordinators }: HttpContext,
+  exchange: Exchange,
+  op: Op,
+  wanted: WantedWaits,
+): Promise<void> {
+  const canceller = new WaitCanceller(routing, coordinators.calls, coordinators.sessions);
+  const { code, body: waits } = await canceller.cancel(op, wanted);
+  if (code === undefined)
+    exchange.json(200, JSON.stringify({ cancelled: waits.length, waits } satisfies Cancelled));
   else exchange.fault(code, code === 'outcome_unknown' ? PARTLY_DONE : undefined);
 }
