@@ -178,6 +178,10 @@ test('the gauge and the commands lead to the wait, whose cancellation ends the d
 
   await holdfast('oncall', 'force-release', 'stock/7', '--fencing-token', holder[3], '--reason', 'deadlock');
   expect((await ordersGetsStock).status).toBe(201);
+  await until(() => {
+    expect(server.output).toMatch(/cancelled a wait.*"lock":"order\/42".*"by":"oncall","reason":"deadlock with orders"/);
+    expect(server.output).toMatch(/forced a release.*"lock":"stock\/7".*"by":"oncall","reason":"deadlock"/);
+  });
   await until(async () => (await oldestWaitSeconds()) === 0);
   expect(await namesIn('reader', '?standbys=true')).toHaveLength(2);
 });

@@ -18,6 +18,7 @@ import type { WorkerWith } from '../shard/dependencies.ts';
 import type { Shortage, Watermark } from '../shard/watermark.ts';
 import type { OwnedSlot } from '../term/owned-slot.ts';
 import type { ShardWith } from '../term/shard-with.ts';
+import { logIntervention } from './admin-log.ts';
 import type { AttachedClients } from './attached-clients.ts';
 import type { BouncedOps } from './bounced-ops.ts';
 import type { Delivery } from './delivery.ts';
@@ -36,7 +37,7 @@ import type { RoundTrips } from './round-trips.ts';
 import type { WideSessions } from './slots/wide-sessions.ts';
 import type { UndecidedOps } from './undecided-ops.ts';
 
-interface Shard extends ShardWith<'index' | 'ownedSlots' | 'living'> {
+interface Shard extends ShardWith<'index' | 'ownedSlots' | 'living' | 'report'> {
   readonly roundTrips: RoundTrips;
   readonly attached: AttachedClients;
   readonly undecided: UndecidedOps;
@@ -211,8 +212,10 @@ export class OpIntake {
       reject(round, op, this.overloaded('expensive_read'), TOO_MANY_LARGE_READS);
     else {
       const decided = decide(owned.slot, op, now, this.attached.notifications, this.early);
-      if (decided === 'changed') this.roundTrips.slotChanged(owned);
-      else if (decided === 'slot_full') this.host.counters.countOverloaded('slot_full');
+      if (decided === 'changed') {
+        this.roundTrips.slotChanged(owned);
+        logIntervention(this.shard.report, op);
+      } else if (decided === 'slot_full') this.host.counters.countOverloaded('slot_full');
     }
     this.largeReads.record(op, round.responses.length - start);
   }
