@@ -16,11 +16,11 @@ export interface Live<T> {
 
 /**
  * How many ms to wait for each ms that a response took. `costly` is for queries that make the service scan
- * every lock: with these, each viewer uses about 0.05% of a core.
+ * every lock: with these, each viewer uses about 0.05% of a core, until the limit below applies.
  */
 const REST_PER_MS = { cheap: 20, costly: 2_000 } as const;
 /** The limit for that wait. Responses are slow during an incident, when current data matters most. */
-const REST_MS_MAX = { cheap: 5_000, costly: 300_000 } as const;
+const REST_MS_MAX = { cheap: 5_000, costly: 30_000 } as const;
 /** The rights of a caller seldom change. */
 const FORBIDDEN_REST_MS = 60_000;
 
@@ -31,7 +31,7 @@ const RETRY_MS = 2_000;
 const OVERDUE_MS = 4_000;
 const OVERDUE = new Rejection(0, 'no_response', 'The service has not responded yet.');
 
-/** Set while the service is unreachable. Some queries run only every few minutes, and would notice that too late. */
+/** Set while the service is unreachable. Some queries run only twice a minute, and would notice that too late. */
 export const Outage = createContext<Rejection | undefined>(undefined);
 
 /** The polling interval in ms. While responses don't change, it grows from `everyMs` up to `calmMs`. */
