@@ -56,6 +56,8 @@ export interface CurrentEvent {
   readonly keyLength: number;
   readonly principal: string | undefined;
   readonly by: string | undefined;
+  /** The hash of the session that the event opens. Undefined for any other kind of event. */
+  readonly openedSession: string | undefined;
 }
 
 const KINDS: Readonly<
@@ -152,6 +154,7 @@ export class EventWriter implements CurrentEvent {
   keyLength = 0;
   principal: string | undefined;
   by: string | undefined;
+  openedSession: string | undefined;
   private readonly heads: Heads;
   private readonly out = new TextWriter(LIMITS.auditEventBytesMax);
   readonly view = this.out.view;
@@ -160,7 +163,7 @@ export class EventWriter implements CurrentEvent {
   /** The bytes before this offset are the same in all events. */
   private readonly slotAt: number;
   private time!: Phrase;
-  private readonly sessions: DecodeCache<Phrase>;
+  private readonly sessions: DecodeCache<{ readonly hash: string; readonly member: Phrase }>;
   private readonly principals = new DecodeCache((bytes) => bytes.toString());
   private readonly addresses = new DecodeCache(
     (bytes) => new Phrase(`,"address":"${addressText(bytes.toString('latin1'))}"`),
@@ -172,8 +175,9 @@ export class EventWriter implements CurrentEvent {
     this.out.text(`{"version":${EVENT_VERSION},"id":"${cluster}/`);
     this.slotAt = this.out.at;
     this.sessions = new DecodeCache((id) => {
-      const hash = createHmac('sha256', secret).update('audit session ').update(id).digest('hex');
-      return new Phrase(`,"session":"${hash.slice(0, SESSION_HASH_CHARACTERS)}"`);
+      const whole = createHmac('sha256', secret).update('audit session ').update(id).digest('hex');
+      const hash = whole.slice(0, SESSION_HASH_CHARACTERS);
+      return { hash, member: new Phrase(`,"session":"${hash}"`) };
     });
   }
 
@@ -238,9 +242,12 @@ export class EventWriter implements CurrentEvent {
       this.writeText(BEFORE.owner, bytes, ownerAt, ownerLength);
     }
     // Skip the marker byte that precedes the session id in the key.
-    if (isSession) this.writeField(Field.session, this.sessions.get(view, nameAt + 1, ownerAt - nameAt - 1));
-    else if (sessionLength > 0)
-      this.writeField(Field.session, this.sessions.get(view, sessionAt, sessionLength));
+    if (isSession) {
+      const { hash, member } = this.sessions.get(view, nameAt + 1, ownerAt - nameAt - 1);
+      this.writeField(Field.session, member);
+      if (kind === TrailKind.sessionOpened) this.openedSession = hash;
+    } else if (sessionLength > 0)
+      this.writeField(Field.session, this.sessions.get(view, sessionAt, sessionLength).member);
     if (addressLength > 0)
       this.writeField(Field.address, this.addresses.get(view, byAt + byLength, addressLength));
     if (byLength > 0 || reasonLength > 0 || record.why !== TrailWhy.none) this.startField(Field.why, out.at);
@@ -269,6 +276,7 @@ export class EventWriter implements CurrentEvent {
     this.keyLength = 0;
     this.principal = undefined;
     this.by = undefined;
+    this.openedSession = undefined;
     out.at = slotAt;
     out.number(slot);
     out.character('/');

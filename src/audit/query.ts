@@ -35,6 +35,8 @@ export interface Found {
   readonly next: LogCursor | undefined;
   /** For a lock: the number of the last effect of its slot that the log has. */
   readonly revision?: number | undefined;
+  /** By the id of an event without an owner: that of its session, if the log has it. */
+  readonly sessionOwners?: Readonly<Record<string, string>> | undefined;
 }
 
 /** The log cannot respond with everything that was committed. The message says why; a retry may succeed. */

@@ -14,7 +14,7 @@ import { type Deletion, DeletionReports } from '../../src/audit/log/deletions.ts
 import { AuditLog, type Retention } from '../../src/audit/log/log.ts';
 import type { Found, Query } from '../../src/audit/query.ts';
 import { verifySlot } from '../../src/audit/verify.ts';
-import { SLOT } from '../lock/op-words.ts';
+import { type OpWords, SLOT } from '../lock/op-words.ts';
 import { Entries, WALL } from './entries.ts';
 
 const DAY_MS = 86_400_000;
@@ -89,6 +89,29 @@ describe('the audit log', () => {
     for (; found.next !== undefined; found = ask({ slot: SLOT, lock: 'a' }, { limit: 1, cursor: found.next }))
       seen.push(...numbers(found));
     expect([...seen, ...numbers(found)]).toEqual([6, 5, 2, 1]);
+  });
+
+  it("finds the owner that a claim's session had at that time, also if its id was used again", async () => {
+    const session = 'uuid:session';
+    const record = async (op: OpWords): Promise<void> => {
+      entries.wallMs = WALL + 1_000 * entries.rig.slot.counter;
+      chain.stream('s0', entries.run(op), log);
+      await log.write({ heads: chain.takeChanged(), positions: {} }, WALL);
+    };
+    for (const [i, owner] of ['first', '', 'third'].entries()) {
+      await record({ kind: 'sessionOpen', name: '', session, owner, ttlMs: 60_000 });
+      await record({ kind: 'acquire', name: 'a', token: `uuid:${i}`, session, flags: ['newStub'] });
+      await record({ kind: 'release', name: 'a', token: `uuid:${i}` });
+      // The slot forgets the session, as it does some time after its end.
+      const { counter } = entries.rig.slot;
+      entries = new Entries();
+      entries.rig.slot.counter = counter;
+    }
+    const { events } = ask({ slot: SLOT, lock: 'a' });
+    const owners: Record<string, string> = {};
+    Array.from(log.findSessionOwners(events, owners));
+    const found = events.map((text) => owners[(JSON.parse(text) as AuditEvent).id]);
+    expect(found).toEqual(['third', 'third', '', '', 'first', 'first']);
   });
 
   describe('with times that are out of order', () => {

@@ -176,10 +176,22 @@ test('the gauge and the commands lead to the wait, whose cancellation ends the d
     expect(newest).toMatchObject({ event: 'withdrawn', principal: 'lägerhaus', ...admin });
   });
 
+  // Only the session's own event has its owner.
+  const history = rowsOf(await holdfast('oncall', 'audit', 'history', 'order/42'));
+  expect(
+    history.filter(([, , lock]) => lock === 'order/42').map(([, event, , , owner]) => [event, owner]),
+  ).toEqual([
+    ['granted', ORDERS],
+    ['queued', STOCK],
+    ['withdrawn', STOCK],
+  ]);
+
   await holdfast('oncall', 'force-release', 'stock/7', '--fencing-token', holder[3], '--reason', 'deadlock');
   expect((await ordersGetsStock).status).toBe(201);
   await until(() => {
-    expect(server.output).toMatch(/cancelled a wait.*"lock":"order\/42".*"by":"oncall","reason":"deadlock with orders"/);
+    expect(server.output).toMatch(
+      /cancelled a wait.*"lock":"order\/42".*"by":"oncall","reason":"deadlock with orders"/,
+    );
     expect(server.output).toMatch(/forced a release.*"lock":"stock\/7".*"by":"oncall","reason":"deadlock"/);
   });
   await until(async () => (await oldestWaitSeconds()) === 0);

@@ -15,6 +15,8 @@ import type { Stage } from '../stage.ts';
 const STEP_MS = 20;
 /** Indexing rests for this long after a step, which leaves most of the thread to the follower. */
 const INDEX_REST_MS = 60;
+/** After this many steps, a page lacks the owners of the sessions that were not found yet. */
+const SESSION_STEPS_MAX = 10;
 
 export class History {
   readonly log: AuditLog;
@@ -78,6 +80,11 @@ export class History {
     await this.write();
     const { about } = query;
     const revision = 'slot' in about ? this.log.revisionOf(about.slot) : undefined;
+    const { events, next } = await this.findEvents(query, endAt);
+    return { events, next, revision, sessionOwners: await this.findSessionOwners(events) };
+  }
+
+  private async findEvents(query: Query, endAt: number): Promise<Found> {
     const events: string[] = [];
     for (let { cursor } = query; ;) {
       const { events: more, next } = this.log.find(
@@ -85,11 +92,24 @@ export class History {
         startStep(),
       );
       events.push(...more);
-      if (next === undefined || events.length === query.limit) return { events, next, revision };
+      if (next === undefined || events.length === query.limit) return { events, next };
       await nextTurn();
-      if (this.isStopping || systemClock.now() > endAt) return { events, next, revision };
+      if (this.isStopping || systemClock.now() > endAt) return { events, next };
       cursor = next;
     }
+  }
+
+  private async findSessionOwners(events: readonly string[]): Promise<Found['sessionOwners']> {
+    const owners: Record<string, string> = {};
+    const search = this.log.findSessionOwners(events, owners);
+    for (let steps = 0, isTimeUp = startStep(); !search.next().done;) {
+      if (!isTimeUp()) continue;
+      await nextTurn();
+      if (this.isStopping || ++steps === SESSION_STEPS_MAX) break;
+      isTimeUp = startStep();
+    }
+    const named = Object.entries(owners).filter(([, owner]) => owner !== '');
+    return named.length === 0 ? undefined : Object.fromEntries(named);
   }
 
   private async indexOlderGroups(): Promise<void> {

@@ -7,7 +7,7 @@
  *
  *   'e' slot:u16 group:u48             events of a slot: see slot-events.ts
  *   'g' group:u48                      JSON: time, bytes, slots, principals
- *   'p' principal 0 group:u48          slots:u16*, which have events of this principal
+ *   'p' principal 0 group:u48          slots:u16*, which have events of this principal; see also session-owners.ts
  *   'h' slot:u16                       JSON: where the chain of the slot ends
  *   't' block:u48                      the times of the groups' events: see time-index.ts
  *   's'                                JSON: format, last group, bytes, running time, how far each shard was read
@@ -24,6 +24,7 @@ import { checkDataFile, hasDataFile, prepareDataFile } from '../../storage/embed
 import { areOnSameDisk, diskSpaceOf, fileUseOf } from '../../storage/embedded/disk-space.ts';
 import { lmdb } from '../../storage/embedded/lmdb.ts';
 import { transact } from '../../storage/embedded/open-transactions.ts';
+import type { AuditEvent } from '../event.ts';
 import type { CurrentEvent } from '../event-writer.ts';
 import type { Bookmark } from '../../storage/trail/readers.ts';
 import type { Progress } from '../follower.ts';
@@ -34,6 +35,7 @@ import { type CompressedEvents, PendingEvents } from './pending-events.ts';
 import { RunningClock } from '../../platform/running-time.ts';
 import type { Found, Query } from '../query.ts';
 import { Search } from './search.ts';
+import { findSessionOwners, isSessionIndexName } from './session-owners.ts';
 import { inflate, SlotEvents } from './slot-events.ts';
 import { TimeIndex, type TimeSpan } from './time-index.ts';
 
@@ -266,14 +268,14 @@ export class AuditLog {
   ): Promise<void> {
     const ranMs = this.ran.clockMs;
     const number = this.state.group + 1;
-    let bytes = 0;
+    let bytes = OVERHEAD_BYTES * [...principals.keys()].filter(isSessionIndexName).length;
     const values: [Buffer, Buffer][] = [];
     for (const [slot, value] of slots) {
       bytes += value.length + OVERHEAD_BYTES;
       values.push([slotKey(slot, number), value]);
     }
     // LMDB prints each failed commit to standard error, bypassing the process's log.
-    if (!(await this.makeRoom(bytes, slots.size + heads.size))) throw new Error(NO_SPACE);
+    if (!(await this.makeRoom(bytes, slots.size + heads.size + principals.size))) throw new Error(NO_SPACE);
     for (const [slot, head] of heads) values.push([headKey(slot), encodeHead(head)]);
     for (const [principal, of] of principals)
       values.push([principalKey(principal, number), slotList([...of])]);
@@ -402,6 +404,14 @@ export class AuditLog {
   find(query: Query, isTimeUp = (): boolean => false): Found {
     const { db, times, state } = this;
     return new Search({ db, times, cluster: state.cluster, lastGroup: state.group }, query).run(isTimeUp);
+  }
+
+  /** Adds the owners of these events' sessions to `owners`, by the id of the event. Yields between steps. */
+  findSessionOwners(events: readonly string[], owners: Record<string, string>): Generator<void, void> {
+    const parsed = events.flatMap((text) =>
+      text.includes('"session":') ? [JSON.parse(text) as AuditEvent] : [],
+    );
+    return findSessionOwners({ db: this.db, cluster: this.state.cluster }, parsed, owners);
   }
 
   /** Adds groups of older versions to the time index, newest first, until `isTimeUp`. Returns whether all are in it. */

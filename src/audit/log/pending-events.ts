@@ -9,6 +9,7 @@ import type { CurrentEvent } from '../event-writer.ts';
 import { SLOT_COUNT_MAX } from '../heads.ts';
 import { Buckets } from './buckets.ts';
 import { Deflater, type Line } from './deflater.ts';
+import { sessionIndexName } from './session-owners.ts';
 import type { TimeSpan } from './time-index.ts';
 import { ZlibLines } from './zlib-lines.ts';
 
@@ -21,7 +22,7 @@ export interface CompressedEvents {
   readonly span: TimeSpan;
   /** Per slot: a line with the schema version and the preceding hash, then one line of members per event. */
   readonly slots: ReadonlyMap<number, Buffer>;
-  /** For each principal, the slots that have its events. */
+  /** For each principal, the slots that have its events. It also indexes sessions (session-owners.ts). */
   readonly principals: ReadonlyMap<string, ReadonlySet<number>>;
 }
 
@@ -64,7 +65,7 @@ export class PendingEvents {
   }
 
   add(event: CurrentEvent): void {
-    const { slot, timeMs, principal, by } = event;
+    const { slot, timeMs, principal, by, openedSession } = event;
     if (this.counts[slot] === 0) this.begin(slot, event.previous);
     if (this.buckets === undefined) this.addLine(slot, event);
     else this.buckets.add(event);
@@ -77,6 +78,7 @@ export class PendingEvents {
       this.addPrincipal(principal, slot);
     }
     if (by !== undefined) this.addPrincipal(by, slot);
+    if (openedSession !== undefined) this.addPrincipal(sessionIndexName(openedSession), slot);
   }
 
   /** Returns the events, and starts a new group. Only buffers whose memory was well used are kept for it. */

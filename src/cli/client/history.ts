@@ -48,6 +48,14 @@ const HEADER: Row = [
 /** A time this far ahead of the clock of this machine still counts as the present. */
 const CLOCK_SKEW_MS = 60_000;
 
+/** Tables show these. They are no members of the events, because `--json` prints those as they were hashed. */
+const sessionOwners = new WeakMap<ShownEvent, string | undefined>();
+
+function withSessionOwners(page: Events): Events {
+  for (const event of page.events) sessionOwners.set(event, page.sessionOwners?.[event.id]);
+  return page;
+}
+
 export function latestTime(): string {
   return new Date(Date.now() + CLOCK_SKEW_MS).toISOString();
 }
@@ -58,7 +66,8 @@ export async function history(
   flags: AtFlags,
   events?: AsyncIterable<ShownEvent>,
 ): Promise<void> {
-  const read: ReadPage = (query) => readLock(name, `/history?${query}`, flags);
+  const read: ReadPage = (query) =>
+    readLock<Events>(name, `/history?${query}`, flags).then(withSessionOwners);
   if (flags.at === undefined) return show(events ?? eventsOf(read, flags), flags);
   const { at } = flags;
   // The state comes first, so that a log that has everything is never behind it.
@@ -90,7 +99,9 @@ export async function who(
   events?: AsyncIterable<ShownEvent>,
 ): Promise<void> {
   const read: ReadPage = (query) =>
-    withinRateLimit(() => readJson(serversOf(flags), `/v1/audit?${query}`, TIMEOUT_MS));
+    withinRateLimit(() => readJson<Events>(serversOf(flags), `/v1/audit?${query}`, TIMEOUT_MS)).then(
+      withSessionOwners,
+    );
   await show(events ?? eventsOf(read, { ...flags, principal }), flags);
 }
 
@@ -151,7 +162,7 @@ function rowOf(event: ShownEvent): Row {
     event.event,
     event.lock ?? '',
     String(event.fencingToken ?? ''),
-    event.owner ?? '',
+    event.owner ?? sessionOwners.get(event) ?? '',
     event.principal ?? '',
     event.address ?? '',
     event.heldMs === undefined ? '' : showDuration(event.heldMs),

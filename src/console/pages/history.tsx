@@ -36,9 +36,14 @@ export function History({ name, version }: { readonly name: string; readonly ver
 }
 
 async function readHistory(name: string, query: string): Promise<Page<Events['events'][number]>> {
-  type Response = { readonly events: readonly Events['events'][number][]; readonly nextCursor?: string };
-  const { events, nextCursor } = await readNamed<Response>(`${lockPath(name)}/history${query}`, name);
-  return { items: events, nextCursor };
+  const { events, nextCursor, sessionOwners } = await readNamed<Events>(
+    `${lockPath(name)}/history${query}`,
+    name,
+  );
+  return {
+    items: events.map((one) => ({ ...one, owner: one.owner ?? sessionOwners?.[one.id] })),
+    nextCursor,
+  };
 }
 
 function Events({ events }: { readonly events: readonly Events['events'][number][] }) {
@@ -51,7 +56,8 @@ function Events({ events }: { readonly events: readonly Events['events'][number]
         <tr key={id}>
           <td>{moment(time)}</td>
           <td>
-            {event.replace('_', ' ')} {firing !== undefined && <Name text={firing} />}
+            {event === 'withdrawn' && by !== undefined ? 'wait cancelled' : event.replace('_', ' ')}{' '}
+            {firing !== undefined && <Name text={firing} />}
           </td>
           <td>{(owner ?? principal) && <Name text={owner ?? principal ?? ''} />}</td>
           <td class="number">{heldMs === undefined ? '' : duration(heldMs)}</td>

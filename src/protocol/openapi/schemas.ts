@@ -182,7 +182,9 @@ export const lockList = z.object({ locks: z.array(lockState), nextCursor: z.stri
 const topCount = z.int().min(0);
 const missing = z
   .array(z.string())
-  .describe('Empty if the result is complete. Else shard:NAME, the ids of processes that did not respond, or slots');
+  .describe(
+    'Empty if the result is complete. Else shard:NAME, the ids of processes that did not respond, or slots',
+  );
 export const topLocks = z.object({
   by: z.enum(TOP_ORDERS),
   windowMs: durationMs.describe('The period over which waited and taken are counted'),
@@ -353,6 +355,12 @@ export const events = z.object({
     .min(0)
     .optional()
     .describe("Below the lock's revision if the log lacks the latest events of its slot"),
+  sessionOwners: z
+    .record(z.string(), z.string())
+    .optional()
+    .describe(
+      "By the id of an event without an owner: that of its session, if the log has the session's opening",
+    ),
 });
 export const caller = z.looseObject({
   principal: z.string(),

@@ -84,10 +84,11 @@ function respond(context: HistoryContext, exchange: Exchange, query: Query, memb
   );
 }
 
-function render({ events, next, revision }: Found): string {
+function render({ events, next, revision, sessionOwners }: Found): string {
   const cursor = next === undefined ? '' : `,"nextCursor":"${writeCursor(next)}"`;
   const reach = revision === undefined ? '' : `,"revision":${revision}`;
-  return `"events":[${events.join(',')}]${cursor}${reach}`;
+  const owners = sessionOwners === undefined ? '' : `,"sessionOwners":${JSON.stringify(sessionOwners)}`;
+  return `"events":[${events.join(',')}]${cursor}${reach}${owners}`;
 }
 
 function readRange(exchange: Exchange, given: RangeQuery): Range {
