@@ -1,7 +1,7 @@
 /**
  * Starts and stops a Holdfast process. Startup:
  *
- *   lock the data folder ─► threads ─► listen ─► open the shards ─► front ─► workers
+ *   lock the data folder ─► threads ─► listen ─► open the shards ─► stored API keys ─► front ─► workers
  *
  * The port opens before the shards do, so that health probes can report what startup is waiting for. The
  * front serves requests before the workers start, because the workers publish the address at which other
@@ -45,7 +45,7 @@ import { ServerSecrets } from './api/wiring/reload.ts';
 import { chooseListener } from './api/transports/listeners/choose-listener.ts';
 import type { Listener } from './api/transports/listeners/listener.ts';
 import { respondWhileStarting } from './api/transports/http/starting.ts';
-import type { WorkerMessage } from './worker/channel/messages.ts';
+import type { ProcessIdentity, WorkerMessage } from './worker/channel/messages.ts';
 import { failureTimes } from './platform/failure-times.ts';
 import { watchDescriptors } from './platform/resources/descriptors.ts';
 import { MemoryLimitWatcher, systemMemoryBytes } from './platform/resources/memory-limit.ts';
@@ -68,6 +68,8 @@ import { webSocketTransport } from './cluster/peers/transport.ts';
 import { openReadCache } from './api/cache/open.ts';
 import { openShards } from './cluster/admin/open-shards.ts';
 import { Finalizer } from './cluster/admin/finalizer.ts';
+import { KeyFollower } from './cluster/admin/keys/follower.ts';
+import { KeyOperator } from './cluster/admin/keys/operator.ts';
 import { ShardList, type ShardListHost } from './cluster/admin/shard-list.ts';
 import { ShardOperator } from './cluster/admin/shard-operator.ts';
 import { slotShardsOf, slotsToMoveOf } from './cluster/admin/shards-report.ts';
@@ -131,6 +133,9 @@ interface Context extends Prepared {
   readonly cluster: ClusterRecord;
   readonly list: ShardList;
   readonly upgrade: UpgradeGate;
+  readonly identity: ProcessIdentity;
+  /** Undefined if the process runs without API keys. */
+  readonly keys: KeyFollower | undefined;
 }
 
 /** Adds the parts that the front's requests and reports use. */
@@ -206,18 +211,29 @@ async function open(
   validateLimits(LIMITS);
   const prepared = prepare(settings, shardsFile, log, failed);
   const { outages, listener, notice, lock, pool } = prepared;
+  let keys: KeyFollower | undefined;
   try {
     const port = await listener.listen(settings.host, settings.port);
     const { cluster, plan, upgrade } = await openShards(settings, shardsFile, outages, log, lock);
     if (notice !== undefined) log.info({}, notice);
     const list = new ShardList(plan, settings.region);
     lock.setShards(plan.shards);
-    const services = await startServices({ ...prepared, port, cluster, list, upgrade }, failed);
+    const context = {
+      ...prepared,
+      port,
+      cluster,
+      list,
+      upgrade,
+      identity: newProcessIdentity(settings, port),
+    };
+    keys = followKeys(context);
+    await keys?.start();
+    const services = await startServices({ ...context, keys }, failed);
     const parts = { ...services, front: createFront(services) };
     await start(parts);
     return parts;
   } catch (error) {
-    await pool.stop();
+    await Promise.all([pool.stop(), keys?.stop()]);
     await listener.close();
     await lock.release();
     throw error;
@@ -257,6 +273,37 @@ function prepare(
           onFailure: failed,
         });
   return { settings, log, shardsFile, secrets, auth, outages, hosts, listener, notice, lock, pool };
+}
+
+function followKeys({
+  settings,
+  cluster,
+  identity,
+  list,
+  auth,
+  log,
+}: Omit<Context, 'keys'>): KeyFollower | undefined {
+  if (settings.keys === undefined) return undefined;
+  return new KeyFollower({
+    cluster: cluster.id,
+    process: identity.id,
+    shards: list,
+    openStore: (shard) => openStore(shard, settings.data),
+    isInFile: (id) => auth.sources.inFile(id) !== undefined,
+    clock: systemClock,
+    log,
+  });
+}
+
+function keyOperatorOf({ keys, upgrade, identity, auth }: Context): KeyOperator | undefined {
+  if (keys === undefined) return undefined;
+  return new KeyOperator({
+    follower: keys,
+    gate: upgrade,
+    address: identity.address,
+    fileKey: (id) => auth.sources.inFile(id),
+    randomHex: (bytes) => randomBytes(bytes).toString('hex'),
+  });
 }
 
 async function startServices(context: Context, failed: (error: Error) => void): Promise<Services> {
@@ -347,8 +394,7 @@ function trailOf({ settings, core, audit, log }: Services): AuditTrail | undefin
 }
 
 function createCore(context: Context): FrontCore {
-  const { settings, port, cluster, list, upgrade, secrets, pool, outages, log } = context;
-  const identity = newProcessIdentity(settings, port);
+  const { settings, identity, cluster, list, upgrade, secrets, pool, outages, log } = context;
   const places = cluster.places && new Places(cluster.places);
   return new FrontCore({
     identity,
@@ -412,6 +458,7 @@ function createFront(services: Services): Front {
   recorder.start();
   const allowOrigins = [...settings.allowOrigin, ...ownOrigins(port, settings.tls !== undefined)];
   let { restore = 0 } = cluster;
+  const keyOperations = keyOperatorOf(services);
   return new Front({
     core,
     clusterId: cluster.id,
@@ -438,7 +485,9 @@ function createFront(services: Services): Front {
       clock: systemClock,
       randomHex: (bytes) => randomBytes(bytes).toString('hex'),
       onRestored: (count) => (restore = count),
+      keys: keyOperations,
     }),
+    keyOperations,
     gateways: () => services.gateways.list(),
     balancer,
     acceptsPeers: () => list.isShared,
@@ -449,7 +498,7 @@ function createFront(services: Services): Front {
 
 /** Connects the sources of the `problems` in `/v1/cluster`. */
 function watchHealth(
-  { settings, core, list, secrets, log }: Services,
+  { settings, core, list, secrets, auth, log }: Services,
   workers: readonly WorkerCounters[],
 ): void {
   const { cluster, routing, health } = core;
@@ -470,6 +519,7 @@ function watchHealth(
     fullShards: () =>
       list.names.filter((name, i) => name !== '' && workers.some((one) => one.size(i)?.noSpace)),
     keys: () => secrets.callers && digestOf(secrets.callers),
+    revokedInFile: () => auth.sources.revokedInFile,
   });
 }
 
@@ -493,6 +543,7 @@ function metricsSources(services: Services, writers: readonly WorkerCounters[]):
     rejections: () => auth.rejections.entries(),
     leaseRenewalErrors: (shard) => keeper?.renewalErrors(shard) ?? 0,
     backupPollErrors: () => lock.failedBackupPolls,
+    keySyncErrors: () => services.keys?.errors ?? 0,
     secrets: secrets.watcher,
     problems: {
       kinds: COUNTED_PROBLEMS,
@@ -509,6 +560,7 @@ function metricsSources(services: Services, writers: readonly WorkerCounters[]):
 async function start(parts: Parts): Promise<void> {
   const { settings, front, core, pool, auth, list, secrets, listener, log } = parts;
   try {
+    parts.keys?.subscribe((record) => front.replaceStoredKeys(record));
     front.serve();
     if (pool instanceof Gateway) startGateway(pool, parts);
     else await startWorkers(pool, parts);
@@ -644,5 +696,11 @@ async function stopParts(parts: Parts): Promise<void> {
   await Promise.all([parts.finalizer.stop(), core.stopWorkers()]);
   listener.rejectConnections();
   await Promise.all([audit?.stop(), core.peersLeft(LIMITS.peersLeaveMs)]);
-  await Promise.all([front.close(), keeper?.stop(), parts.gateways.close(), traces?.close()]);
+  await Promise.all([
+    front.close(),
+    keeper?.stop(),
+    parts.gateways.close(),
+    parts.keys?.stop(),
+    traces?.close(),
+  ]);
 }

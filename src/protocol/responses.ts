@@ -5,6 +5,7 @@
 import type * as z from 'zod';
 import type { Activity } from '../platform/metrics/activity-fields.ts';
 import type * as jobs from './openapi/job-schemas.ts';
+import type * as keys from './openapi/key-schemas.ts';
 import type * as schemas from './openapi/schemas.ts';
 import type * as waits from './openapi/wait-schemas.ts';
 
@@ -26,6 +27,11 @@ export type JobFirings = Body<typeof jobs.job>;
 export type JobList = Body<typeof jobs.jobList>;
 export type Job = JobList['jobs'][number];
 export type Firing = Job['last'];
+
+export type Key = Body<typeof keys.listedKey>;
+export type KeyList = Body<typeof keys.keyList>;
+export type KeyChange = Body<typeof keys.keyChange>;
+export type KeyRevoked = Body<typeof keys.keyRevoked>;
 
 export type ShardsStatus = Body<typeof schemas.shardsStatus>;
 export type ShardReport = ShardsStatus['shards'][number];
@@ -63,15 +69,6 @@ export interface Events extends Omit<Body<typeof schemas.events>, 'events'> {
 }
 
 // ---- /v1/caller
-
-export interface Key {
-  readonly id: string;
-  readonly principal: string;
-  readonly prefixes?: readonly string[] | undefined;
-  readonly rights: readonly string[];
-  readonly created?: string | undefined;
-  readonly expires?: string | undefined;
-}
 
 export interface Quota {
   readonly of: 'principal' | 'namespace';

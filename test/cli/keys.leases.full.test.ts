@@ -271,7 +271,10 @@ describe('holdfast keys revoke', () => {
     await create('--principal', 'one');
     const before = readFileSync(file, 'utf8');
     const { code, stderr } = await keys('revoke', 'zzzz');
-    expect([code, stderr]).toEqual([64, 'holdfast: keys.yaml has no key with the id "zzzz"\n']);
+    expect([code, stderr]).toEqual([
+      64,
+      'holdfast: keys.yaml has no key with the id "zzzz"; for a key that the cluster stores, use --cluster\n',
+    ]);
     expect([readFileSync(file, 'utf8'), existsSync(`${file}.new`)]).toEqual([before, false]);
     const nowhere = await keys('revoke', 'zzzz', '--file', 'none.yaml');
     expect(nowhere.code).toBe(78);

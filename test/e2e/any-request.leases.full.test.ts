@@ -211,7 +211,8 @@ describe.each(OPERATIONS)('$route', (operation) => {
     await fc.assert(property, { seed: SEED, numRuns });
   });
 
-  if (body === undefined) return;
+  // A server without keys rejects the changes of keys before it reads their bodies.
+  if (body === undefined || operation.path.startsWith('/v1/keys')) return;
 
   test('limits the size and nesting of its body, and the size of its error', async () => {
     const parameters = { name: 'a', 'Holdfast-Lock-Token': 't'.repeat(22) };

@@ -216,7 +216,10 @@ test('an admin looks around, and releases a lock by force', async ({ skip }) => 
   await page.getByRole('table', { name: 'Locks at' }).getByRole('link', { name: BUSY }).waitFor();
   expect(await barriersOn(page)).toEqual([]);
   await page.getByRole('link', { name: 'Access' }).click();
-  await page.getByRole('table', { name: 'API keys' }).getByText('visitor').waitFor();
+  await page
+    .getByRole('table', { name: 'API keys' })
+    .getByRole('row', { name: /visitor.*file valid/ })
+    .waitFor();
   expect(await barriersOn(page)).toEqual([]);
 });
 

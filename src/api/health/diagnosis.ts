@@ -42,6 +42,8 @@ export interface DiagnosisSettings
   fullShards(): readonly string[];
   /** The digest of the keys file, if there is one. */
   keys(): string | undefined;
+  /** The ids in that file which the cluster has revoked. */
+  revokedInFile(): readonly string[];
 }
 
 export class Diagnosis {
@@ -142,6 +144,12 @@ export class Diagnosis {
       if (ms >= clock.wallMs() + EXPIRY_WARNING_MS) continue;
       const message = `The certificate "${name}" of ${address} is valid until ${new Date(ms).toISOString()}. Renew it.`;
       found.push(problem('certificate_expiring', `${address} ${name}`, message));
+    }
+    const [id, ...others] = this.settings.revokedInFile();
+    if (id !== undefined) {
+      const more = others.length > 0 ? `, and ${others.length} more` : '';
+      const message = `The keys file of ${address} still has the revoked key ${id}${more}. Delete it there: holdfast keys revoke ${id} --file FILE`;
+      found.push(problem('revoked_key_in_file', address, message));
     }
     return found;
   }

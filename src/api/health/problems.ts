@@ -28,6 +28,7 @@ const SEVERITIES = {
   move_paused: 'notice',
   certificate_expiring: 'notice',
   keys_differ: 'notice',
+  revoked_key_in_file: 'notice',
 } as const satisfies Record<string, Severity>;
 
 export type ProblemCode = keyof typeof SEVERITIES;

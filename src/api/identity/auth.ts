@@ -6,6 +6,7 @@
  */
 import { timingSafeEqual } from 'node:crypto';
 import type { Quota, DefaultRates } from '../../platform/config/access/allowances.ts';
+import type { KeyRecord } from '../../platform/config/access/key-record.ts';
 import {
   type Callers,
   hashOfKey,
@@ -15,6 +16,7 @@ import {
 } from '../../platform/config/access/keys.ts';
 import type { Log } from '../../platform/log.ts';
 import { ALL_GRANTS, type Credential, FULL_ACCESS, type Grants, Identity } from './identity.ts';
+import { KeySources } from './key-sources.ts';
 import { AddressRates, PrincipalRates } from './rates.ts';
 import { type Cause, Rejections } from './rejections.ts';
 import { AccessTokens, type TokenRejection } from './access-tokens.ts';
@@ -31,7 +33,7 @@ const KEY_PROTOCOL = 'holdfast.bearer.';
 /** Longer headers are rejected without parsing, unless they contain an access token. */
 const HEADER_CHARACTERS_MAX = 256;
 
-/** How many keys a reload of the keys file added, changed and removed. */
+/** How many keys are valid, and how many a reload added, changed and removed. */
 export interface KeyChanges {
   readonly keys: number;
   readonly added: number;
@@ -64,7 +66,9 @@ export class Authenticator {
   readonly wallNow: () => number;
   /** The quotas of principals and namespaces. */
   quotas: readonly Quota[] = [];
-  /** The API keys by id, or undefined if the service runs without keys. */
+  /** Only `replace` and `replaceStored` change it. */
+  readonly sources = new KeySources();
+  /** The valid keys of `sources` by id, or undefined if the service runs without keys. */
   private known: ReadonlyMap<string, KnownKey> | undefined;
   private readonly tokens: AccessTokens;
   private readonly rates: PrincipalRates;
@@ -112,12 +116,8 @@ export class Authenticator {
     return known.identity.isOver(this.wallNow()) ? this.reject('expired_key') : known.identity;
   }
 
-  /** Returns the API keys of a namespace, or undefined if the service runs without keys. */
-  keysOf(namespace: string): readonly KeyEntry[] | undefined {
-    if (this.known === undefined) return undefined;
-    return [...this.known.values()]
-      .map(({ entry }) => entry)
-      .filter((entry) => entry.namespace === namespace);
+  get needsKey(): boolean {
+    return this.known !== undefined;
   }
 
   /** The principals that are known to take locks. Those of access tokens are not. */
@@ -144,14 +144,26 @@ export class Authenticator {
     return UNAUTHENTICATED;
   }
 
-  /**
-   * Replaces all keys and issuers. The identities of removed or changed keys are revoked. If a changed key
-   * still has the same secret, its old identity points to the new one as its successor.
-   */
-  replace({ keys: entries, issuers, allowances }: Callers): KeyChanges {
+  /** Replaces the contents of the keys file. */
+  replace({ keys, issuers, allowances }: Callers): KeyChanges {
     this.tokens.replace(issuers);
     this.rates.replace(allowances.rates);
     this.quotas = allowances.quotas;
+    this.sources.file = keys;
+    return this.replaceKeys(this.sources.valid);
+  }
+
+  /** Replaces the keys and revocations that the cluster stores. Only for a service with a keys file. */
+  replaceStored(record: KeyRecord): void {
+    this.sources.stored = record;
+    this.replaceKeys(this.sources.valid);
+  }
+
+  /**
+   * The identities of removed or changed keys are revoked. If a changed key
+   * still has the same secret, its old identity points to the new one as its successor.
+   */
+  private replaceKeys(entries: readonly KeyEntry[]): KeyChanges {
     const before = this.known;
     const known = new Map<string, KnownKey>();
     let added = 0;
@@ -181,7 +193,7 @@ export class Authenticator {
   }
 
   private identityOfKey(entry: KeyEntry): Identity {
-    return this.identityOf(entry, { kind: 'API key', expiresAt: entry.expiresAt });
+    return this.identityOf(entry, { kind: 'API key', id: entry.id, expiresAt: entry.expiresAt });
   }
 
   private identityOf(grants: Grants, credential: Credential): Identity {

@@ -66,6 +66,8 @@ export type Grants = Pick<KeyEntry, 'principal' | 'namespace' | 'prefixes' | 'ri
 /** The API key or access token behind an identity. */
 export interface Credential {
   readonly kind: 'API key' | 'access token';
+  /** The id of an API key. */
+  readonly id?: string;
   /** Ms since 1970. */
   readonly expiresAt: number;
   /** The issuer of a token. */

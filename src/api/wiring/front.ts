@@ -4,6 +4,7 @@
  */
 import { setImmediate } from 'node:timers/promises';
 import type { AuditTrail } from '../../audit/query.ts';
+import type { KeyRecord } from '../../platform/config/access/key-record.ts';
 import type { Callers } from '../../platform/config/access/keys.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { checkPlacesWith } from '../../protocol/field-checks.ts';
@@ -54,6 +55,7 @@ export interface FrontDependencies {
   /** Returns this process's activity counters as JSON, with the samples of the last `historyMs`. */
   readonly activity: (historyMs?: number) => string;
   readonly shardOperations: ShardOperations;
+  readonly keyOperations?: HttpSettings['keyOperations'];
   readonly balancer?: Balancer;
   readonly gateways?: HttpSettings['gateways'];
   /** False while all shards are local folders, in which case there can be no peers. */
@@ -134,6 +136,7 @@ export class Front {
       audit: dependencies.audit?.responses,
       hasTrail: dependencies.audit !== undefined,
       shardOperations: dependencies.shardOperations,
+      keyOperations: dependencies.keyOperations,
       isDraining: this.isDraining,
       endsConnection: () => dependencies.balancer?.endsConnection() ?? false,
       gate: this.gate,
@@ -177,6 +180,12 @@ export class Front {
     this.webSockets.reauthenticate();
     this.core.setQuotas(this.dependencies.auth.quotas);
     return changes;
+  }
+
+  /** Replaces the keys and revocations that the cluster stores, and closes the sockets of revoked keys. */
+  replaceStoredKeys(record: KeyRecord): void {
+    this.dependencies.auth.replaceStored(record);
+    this.webSockets.reauthenticate();
   }
 
   /** Stops being ready, and keeps serving while the clients move to other processes, if there are any. */

@@ -156,6 +156,7 @@ export async function restored(name: string, flags: RestoredFlags): Promise<void
     process.stdout.write(
       'Moves of slots are paused. When all restored shards are accepted, run: holdfast shards resume\n',
     );
+  if (done.keysWarning !== undefined) process.stderr.write(`warning: ${done.keysWarning}\n`);
 }
 
 /** Recreates the slots of a shard that has lost all its data. */

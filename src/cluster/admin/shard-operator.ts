@@ -44,6 +44,7 @@ import {
   withRemovals,
 } from '../../storage/slots/shards-plan.ts';
 import { balancedWeights } from './balance.ts';
+import type { KeyOperator } from './keys/operator.ts';
 import { waitForLocks } from './lost-locks.ts';
 import { declareLost, NotLost } from './lost-shard.ts';
 import { passOnRestoreMark } from './missed-restore.ts';
@@ -97,6 +98,8 @@ export interface OperatorDependencies {
   randomHex(bytes: number): string;
   /** Receives the new `ClusterRecord.restore`. */
   onRestored?(restore: number): void;
+  /** Undefined if the process runs without API keys. */
+  readonly keys?: Pick<KeyOperator, 'repairRestored'> | undefined;
 }
 
 /** The desired state that an operator submits. */
@@ -286,9 +289,16 @@ export class ShardOperator {
       // This may be a copy of the whole data folder, whose original can come back on another machine.
       if (!this.dependencies.list.isShared)
         this.dependencies.onRestored?.(await countRestore([store, ...others], options.clock.wallMs()));
+      const keysWarning = await this.dependencies.keys?.repairRestored(shard, unnoticed);
       const slots = await acceptRestored(store, others, options);
       await checkUnserved(store);
-      return { shard, slots, ...(acceptTwoHolders ? { waitMs } : wait), ...(paused && { paused }) };
+      return {
+        shard,
+        slots,
+        ...(acceptTwoHolders ? { waitMs } : wait),
+        ...(paused && { paused }),
+        keysWarning,
+      };
     });
   }
 

@@ -136,9 +136,9 @@ function Keys({ keys }: { readonly keys: readonly Key[] }) {
   return (
     <Table
       caption="API keys of your namespace"
-      columns={['Principal', 'Key', 'Rights', 'Names', 'Valid until']}
+      columns={['Principal', 'Key', 'Stored in', 'State', 'Rights', 'Names', 'Valid until']}
     >
-      {keys.map(({ id, principal, rights, prefixes, expires }) => (
+      {keys.map(({ id, principal, rights, prefixes, expires, source, expired, revoked }) => (
         <tr key={id}>
           <th scope="row">
             <Name text={principal} />
@@ -146,9 +146,11 @@ function Keys({ keys }: { readonly keys: readonly Key[] }) {
           <td>
             <code>hf_{id}_…</code>
           </td>
+          <td>{source === 'file' ? "this process's file" : 'the cluster'}</td>
+          <td>{revoked || expired ? <span class="bad">{revoked ? 'revoked' : 'expired'}</span> : 'valid'}</td>
           <td>{rights.join(', ')}</td>
           <td>
-            <Name text={prefixes?.map((prefix) => `${prefix}…`).join(', ') ?? 'all'} />
+            {rights.length > 0 && <Name text={prefixes?.map((prefix) => `${prefix}…`).join(', ') ?? 'all'} />}
           </td>
           <td>{expires ?? ''}</td>
         </tr>

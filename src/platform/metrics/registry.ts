@@ -84,6 +84,8 @@ export interface MetricsSources {
   readonly leaseRenewalErrors?: (shard: string) => number;
   /** Failed polls for the requests of `holdfast shards backup`. */
   readonly backupPollErrors?: () => number;
+  /** Failed attempts to read or repair a shard's copy of the API keys. */
+  readonly keySyncErrors?: () => number;
   readonly balancing?: Readonly<Record<'moveRequests' | 'httpCloses' | 'errors', number>>;
   readonly overload?: () => OverloadState;
   readonly secrets?: SecretWatcher;
@@ -206,7 +208,7 @@ export class Metrics {
   }
 
   private addStorageErrors(): void {
-    const { shardNames, leaseRenewalErrors, backupPollErrors } = this.sources;
+    const { shardNames, leaseRenewalErrors, backupPollErrors, keySyncErrors } = this.sources;
     const counter = new Counter({
       name: 'holdfast_lease_renewal_errors_total',
       help: "Failed attempts to renew the lease of a worker's term on the shard.",
@@ -223,6 +225,11 @@ export class Metrics {
       'holdfast_backup_poll_errors_total',
       'Polls of the data folder for backup requests in which a file operation failed.',
       () => backupPollErrors?.() ?? 0,
+    );
+    this.addTotal(
+      'holdfast_key_sync_errors_total',
+      "Failed attempts to read or repair a shard's copy of the stored API keys.",
+      () => keySyncErrors?.() ?? 0,
     );
   }
 

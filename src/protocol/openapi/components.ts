@@ -1,6 +1,7 @@
 /** The named schemas of the OpenAPI document. Routes refer to request and response bodies by these names. */
 import { claim, session } from '../claim-fields.ts';
 import * as jobs from './job-schemas.ts';
+import * as keys from './key-schemas.ts';
 import * as ops from './op-schemas.ts';
 import * as schemas from './schemas.ts';
 import { cancelled, cancelWaitBody, waits } from './wait-schemas.ts';
@@ -39,6 +40,11 @@ export const COMPONENTS = {
   LostBody: schemas.lostBody,
   ShardRestored: schemas.shardRestored,
   ShardsStatus: schemas.shardsStatus,
+  KeyList: keys.keyList,
+  CreateKeyBody: keys.createKeyBody,
+  RevokeKeyBody: keys.revokeKeyBody,
+  KeyChange: keys.keyChange,
+  KeyRevoked: keys.keyRevoked,
   Events: schemas.events,
   Caller: schemas.caller,
   Report: schemas.report,

@@ -221,6 +221,16 @@ export const DESCRIPTIONS: Readonly<Record<RouteId, readonly string[]>> = {
     '  and without trailing zeros.',
     '- `missing`: the processes that did not respond.',
   ],
+  listKeys: ['Needs the rights `admin` and `operate`, without prefixes, and a server with `--keys`.'],
+  createKey: [
+    'Needs what listing the keys needs. The caller makes the key. `id`, `hash`, `principal`, `namespace`,',
+    '`prefixes`, `rights`, `expires` and `comment` follow the rules of the keys file. The change is complete if',
+    '`missingShards` and `missingProcesses` are empty, and can be retried.',
+  ],
+  revokeKey: [
+    'Needs what listing the keys needs. Ends the key with this `id` for good, also if it is in a keys file. Retry',
+    'it until `missingShards` and `missingProcesses` are empty.',
+  ],
   getCaller: [
     'Also returns the rate limit and `quotas`. `needsKey` is false if the service has no API keys. Admins',
     'also get the `keys` within their namespace and prefixes, without secrets.',

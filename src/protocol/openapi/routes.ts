@@ -78,6 +78,7 @@ const HISTORY_ERRORS: readonly ErrorCode[] = [...COMMON_ERRORS, 'not_found'];
 const SESSION_ERRORS: readonly ErrorCode[] = [...OP_ERRORS, 'session_ended'];
 const SHARD_ERRORS: readonly ErrorCode[] = [...COMMON_ERRORS, 'too_large', 'unsupported_media_type'];
 const SHARD_CHANGE_ERRORS: readonly ErrorCode[] = [...SHARD_ERRORS, 'shards_refused', 'shards_changed'];
+const KEY_CHANGE_ERRORS: readonly ErrorCode[] = [...SHARD_ERRORS, 'mixed_versions'];
 
 const NAME = {
   name: 'name',
@@ -437,6 +438,30 @@ export const ROUTES = {
     body: 'LostBody',
     responses: { 200: 'ShardRestored' },
     errors: SHARD_CHANGE_ERRORS,
+  },
+
+  listKeys: {
+    method: 'GET',
+    path: '/v1/keys',
+    summary: 'List the API keys of the cluster and of the keys file',
+    responses: { 200: 'KeyList' },
+    errors: COMMON_ERRORS,
+  },
+  createKey: {
+    method: 'POST',
+    path: '/v1/keys',
+    summary: 'Store the hash of a new API key in the cluster',
+    body: 'CreateKeyBody',
+    responses: { 200: 'KeyChange' },
+    errors: [...KEY_CHANGE_ERRORS, 'idempotency_mismatch'],
+  },
+  revokeKey: {
+    method: 'POST',
+    path: '/v1/keys/revoke',
+    summary: 'Revoke an API key in the whole cluster',
+    body: 'RevokeKeyBody',
+    responses: { 200: 'KeyRevoked' },
+    errors: KEY_CHANGE_ERRORS,
   },
 
   getAuditEvents: {

@@ -295,6 +295,7 @@ export const shardRestored = z.object({
   waitMs: durationMs,
   waitFrom: z.enum(['stated', 'noted', 'unnoted']).optional(),
   paused: z.boolean().optional().describe('The request has paused the moves of slots'),
+  keysWarning: z.string().optional().describe('Revocations of API keys may have been lost'),
 });
 
 const restartWarnings = z.array(z.string()).describe('Settings that take effect only after a restart');

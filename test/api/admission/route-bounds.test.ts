@@ -12,8 +12,9 @@ import { type Rig, startRig } from '../rig/rig.ts';
  * - `sockets`: it counts toward the limit on WebSockets.
  * - `constant`: a response of a few bytes from memory, which a probe must get during any flood.
  * - `operator`: it needs the right `operate`, whose holder can stop the cluster anyway.
+ * - `key manager`: it needs `admin` and `operate`, whose holder can make any key.
  */
-type Bound = 'gate' | 'expensive read' | 'sockets' | 'constant' | 'operator';
+type Bound = 'gate' | 'expensive read' | 'sockets' | 'constant' | 'operator' | 'key manager';
 
 const BOUNDS: Readonly<Record<RouteId, Bound>> = {
   acquire: 'gate',
@@ -49,6 +50,9 @@ const BOUNDS: Readonly<Record<RouteId, Bound>> = {
   undoShards: 'operator',
   acceptRestoredShard: 'operator',
   replaceLostShard: 'operator',
+  listKeys: 'key manager',
+  createKey: 'key manager',
+  revokeKey: 'key manager',
   getAuditEvents: 'expensive read',
   getActivity: 'expensive read',
   getActivityHistory: 'expensive read',
@@ -120,5 +124,8 @@ test('the generated floods use every route that an application or a dashboard ma
   // These three differ from the routes of single ops only in where the name stands.
   const withNameInBody = ['acquire', 'renew', 'release'];
   const flooded = [...Object.values(ROUTE_OF_OP), ...asTransports, ...withNameInBody];
-  expect(IDS.filter((id) => !isPolled(id) && !flooded.includes(id))).toEqual(boundBy('operator'));
+  expect(IDS.filter((id) => !isPolled(id) && !flooded.includes(id))).toEqual([
+    ...boundBy('operator'),
+    ...boundBy('key manager'),
+  ]);
 });

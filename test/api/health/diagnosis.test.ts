@@ -30,6 +30,7 @@ interface Facts {
   shard: Shard['state'];
   isFull: boolean;
   keys: string | undefined;
+  revokedInFile: string[];
   expiries: [string, number][];
   cutOff: DiagnosisSettings['health']['cutOff'];
   lost: LostProcess[];
@@ -37,7 +38,7 @@ interface Facts {
 
 const USUAL: Facts = {
   ...{ isGateway: false, isOld: false, expectOwners: 0, slots: 1, shard: 'up', isFull: false },
-  ...{ keys: 'first', expiries: [], cutOff: undefined, lost: [] },
+  ...{ keys: 'first', revokedInFile: [], expiries: [], cutOff: undefined, lost: [] },
 };
 
 class Scene {
@@ -76,6 +77,7 @@ class Scene {
       openSurvey: () => this.openSurvey(),
       fullShards: () => (facts.isFull ? ['s0'] : []),
       keys: () => facts.keys,
+      revokedInFile: () => facts.revokedInFile,
     });
     this.running.set(address, { id, facts, diagnosis });
     return facts;
@@ -328,4 +330,16 @@ test('a cluster full of problems sends bounded reports, which keep the bad ones'
 test('the manual lists every code', () => {
   const page = readFileSync(new URL('../../../docs/operating/cluster.md', import.meta.url), 'utf8');
   expect(COUNTED_PROBLEMS.filter(({ code }) => !page.includes(`\`${code}\``))).toEqual([]);
+});
+
+test('a revoked key in a file is a notice until its entry is deleted', async () => {
+  const scene = new Scene();
+  scene.start('a');
+  const gateway = scene.start('g', { isGateway: true, revokedInFile: ['old1', 'old2'] });
+  await scene.run(2 * SPREAD_MS);
+  expect(scene.verdict).toEqual(['notice revoked_key_in_file g']);
+  expect(scene.at('a').problems()[0].message).toContain('key old1, and 1 more');
+  gateway.revokedInFile = [];
+  await scene.run(2 * SPREAD_MS);
+  expect(scene.verdict).toEqual([]);
 });

@@ -68,6 +68,8 @@ const may = {
   force: ({ rights }: Caller) => rights.includes('admin'),
   inspect: ({ rights }: Caller) => rights.some((right) => right !== 'lock'),
   operate: ({ rights }: Caller) => rights.includes('operate'),
+  manage: ({ rights, prefixes }: Caller) =>
+    rights.includes('admin') && rights.includes('operate') && !prefixes,
   anything: () => true,
 };
 type May = keyof typeof may;
@@ -313,6 +315,9 @@ describe('callers with all combinations of namespaces, prefixes and rights', () 
         ['operate', { unknown: 1 }] as const,
       ]),
     ),
+    'GET /v1/keys': ['manage'],
+    'POST /v1/keys': ['manage', { unknown: 1 }],
+    'POST /v1/keys/revoke': ['manage', { unknown: 1 }],
     'GET /v1/audit': ['force', '?principal={principal}'],
     'GET /v1/activity': ['inspect', '?scope=cluster'],
     'GET /v1/activity/history': ['inspect'],

@@ -30,6 +30,7 @@ import { serveConsole, serveHome, CONSOLE_PATHS } from './handlers/console.ts';
 import { OneRequest, readFields, submitOne } from './handlers/ops.ts';
 import { serveAudit, serveHistory } from './handlers/history.ts';
 import { jobRequestOf } from './handlers/jobs.ts';
+import { type KeysContext, submitKeyList, submitNewKey, submitRevocation } from './handlers/keys.ts';
 import { submitListing } from './handlers/listing.ts';
 import type { WorkersContext } from './handlers/survey.ts';
 import { submitTop } from './handlers/top.ts';
@@ -48,7 +49,7 @@ import {
 } from './handlers/shards.ts';
 
 export interface HttpSettings
-  extends WorkersContext, ActivityContext, ExchangeContext, AuthenticationContext {
+  extends WorkersContext, ActivityContext, ExchangeContext, AuthenticationContext, KeysContext {
   readonly cluster: ClusterView;
   /** Never rejects. */
   readonly gateways: () => Promise<GatewayList>;
@@ -154,6 +155,10 @@ export class Http {
       undoShards: (exchange) => this.changeShards(exchange, 'undo'),
       acceptRestoredShard: (exchange) => this.changeShards(exchange, 'restored'),
       replaceLostShard: (exchange) => this.changeShards(exchange, 'lost'),
+
+      listKeys: this.expensive((exchange) => submitKeyList(settings, exchange)),
+      createKey: (exchange) => submitNewKey(settings, exchange),
+      revokeKey: (exchange) => submitRevocation(settings, exchange),
 
       getAuditEvents: this.expensive((exchange, query) => serveAudit(settings, exchange, query)),
       getActivity: this.shared((exchange, query) => this.activity(exchange, query)),

@@ -163,8 +163,8 @@ export class Evidence {
     const unread = shards.filter((name) => !this.readAt.has(name) && !this.unreadable.has(name));
     if (unread.length > 0)
       this.warn(
-        `${this.file} has no record of the data that is replaced in shard ${unread.join(', ')}. So --longest-ttl ` +
-          "can't be checked against its locks, and only the clock keeps new fencing tokens above its own",
+        `${this.file} has no record of the data that is replaced in shard ${unread.join(', ')}. If that data differed ` +
+          "from the backup, --longest-ttl can't be checked against its locks, and only the clock keeps new fencing tokens above its own",
       );
     // Every shard has a copy of the keys, so one is enough.
     if (listsKeys && this.readAt.size === 0) this.warn(describeLostRevocations(this.keys));

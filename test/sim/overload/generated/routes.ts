@@ -27,9 +27,9 @@ export type PolledRoute = Extract<RouteId, `get${string}` | `list${string}`>;
 
 const OF_OPS: readonly string[] = [...Object.values(ROUTE_OF_OP), 'openWebSocket'];
 
-/** Every route that reads, unless a flood of ops uses it. */
+/** Every route that reads, unless a flood of ops uses it, or only the managers of keys may call it. */
 export const POLLED_ROUTES = Object.entries<Route>(ROUTES).flatMap(([id, { method }]) =>
-  method === 'GET' && !OF_OPS.includes(id) ? [id as PolledRoute] : [],
+  method === 'GET' && !OF_OPS.includes(id) && id !== 'listKeys' ? [id as PolledRoute] : [],
 );
 
 export function isPolled(op: string): op is PolledRoute {

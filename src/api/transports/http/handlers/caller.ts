@@ -1,6 +1,5 @@
 /** `GET /v1/caller`: the caller's identity, rights and quotas. */
 import type { Quota } from '../../../../platform/config/access/allowances.ts';
-import type { KeyEntry } from '../../../../platform/config/access/keys.ts';
 import type { Caller, Key } from '../../../../protocol/responses.ts';
 import type { Authenticator } from '../../../identity/auth.ts';
 import type { Exchange } from '../exchange.ts';
@@ -8,7 +7,11 @@ import type { Exchange } from '../exchange.ts';
 /** Returns the response body. Admins also see the keys within their own scope, without secrets. */
 export function reportCaller(auth: Authenticator, { identity }: Pick<Exchange, 'identity'>): string {
   const { principal, namespace, prefixes, rights, credential, rate } = identity;
-  const keys = auth.keysOf(namespace)?.filter((key) => identity.covers(key.prefixes));
+  const keys = (): Key[] =>
+    auth.sources
+      .list(auth.wallNow())
+      .filter((key) => key.namespace === namespace && identity.covers(key.prefixes))
+      .map(withoutOperators);
   return JSON.stringify({
     principal,
     namespace,
@@ -20,8 +23,8 @@ export function reportCaller(auth: Authenticator, { identity }: Pick<Exchange, '
       quotaOf(auth.quotas, 'principals', principal),
       quotaOf(auth.quotas, 'namespaces', namespace),
     ].filter((quota) => quota !== undefined),
-    needsKey: keys !== undefined,
-    ...(identity.can('audit') && keys !== undefined && { keys: keys.map(describeKey) }),
+    needsKey: auth.needsKey,
+    ...(identity.can('audit') && auth.needsKey && { keys: keys() }),
   } satisfies Caller);
 }
 
@@ -37,6 +40,7 @@ function quotaOf(
   return { of: scope === 'principals' ? 'principal' : 'namespace', locks, waiters, sessions, sockets };
 }
 
-function describeKey({ id, principal, prefixes, rights, created, expires }: KeyEntry): Key {
-  return { id, principal, prefixes, rights, created, expires };
+/** The operators who manage keys, and their comments, may belong to other namespaces. */
+function withoutOperators(key: Key): Key {
+  return { ...key, createdBy: undefined, revokedBy: undefined, comment: undefined };
 }
