@@ -42,7 +42,7 @@ const change = fc.oneof(
 const record = fc.array(change, { maxLength: 250, size: 'max' }).map(union);
 
 describe('merging', () => {
-  it('is commutative, associative and idempotent, down to the bytes', () => {
+  it('is commutative, associative and idempotent, down to the bytes', async () => {
     const textOf = (...records: KeyRecord[]): string => String(encodeKeyRecord(mergeAll(records)));
     const property = fc.property(record, record, record, (a, b, c) => {
       const all = mergeAll([a, b, c]);
@@ -51,10 +51,10 @@ describe('merging', () => {
       for (const part of [a, b, c, all]) expect(mergeKeyRecords(all, part)).toBe(all);
       expect(textOf(decodeKeyRecord(encodeKeyRecord(all))!)).toBe(textOf(all));
     });
-    fc.assert(property, { numRuns: 30 });
+    await fc.assert(property, { numRuns: 30 });
   });
 
-  it('loses no change and undoes no revocation, however the copies meet', () => {
+  it('loses no change and undoes no revocation, however the copies meet', async () => {
     const copy = fc.nat(2);
     const steps = fc.array(fc.tuple(copy, fc.oneof(change, copy)), { maxLength: 150, size: 'max' });
     const property = fc.property(steps, (all) => {
@@ -70,7 +70,7 @@ describe('merging', () => {
       expect(new Set(merged.revoked)).toEqual(revoked);
       expect(merged.keys.map((key) => key.id)).toEqual([...created.difference(revoked)].sort());
     });
-    fc.assert(property, { numRuns: 40 });
+    await fc.assert(property, { numRuns: 40 });
   });
 });
 
