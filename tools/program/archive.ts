@@ -5,7 +5,7 @@
  *   libexec/         Node, which is not in bin/ so that it hides no other Node on a PATH
  *   licenses/
  */
-import { globSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { existsSync, globSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { run } from '../release/run.ts';
 import { copyServerFiles, VERSION, writeTarball } from '../server-files.js';
@@ -41,7 +41,7 @@ export async function packArchive(work: string, out: string): Promise<string> {
   mkdirSync(join(folder, 'bin'));
   symlinkSync('../dist/cli/main.js', join(folder, 'bin/holdfast'));
 
-  await requireUws(folder);
+  requireUws(folder);
   await writeTarball(folder, join(out, ARCHIVE));
   return join(out, ARCHIVE);
 }
@@ -52,8 +52,13 @@ async function installDependencies(folder: string): Promise<void> {
   for (const path of globSync(UNUSED, { cwd: folder })) rmSync(join(folder, path), { recursive: true });
 }
 
-/** npm skips an optional package that it can't download, and the server would then use the slower front end. */
-async function requireUws(folder: string): Promise<void> {
-  const script = "require('./dist/api/transports/listeners/load-uws.js').loadUws()";
-  await run(folder, join(folder, 'libexec/node'), '--eval', script);
+/**
+ * npm skips an optional package that it can't download, and the server would then use the slower front end. The
+ * binary is not loaded here, because it needs a newer glibc than the rest of the archive, and than the packer.
+ */
+export function requireUws(folder: string): void {
+  const build = `@uwsjs/${process.platform}-${process.arch}-${Number.parseInt(process.versions.node)}`;
+  for (const file of ['@uwsjs/core/uws.js', `${build}/uws.node`])
+    if (!existsSync(join(folder, 'node_modules', file)))
+      throw new Error(`npm has not installed ${file} of uWebSockets.js. Check its access to the registry`);
 }
