@@ -18,14 +18,11 @@ export function commandsOf(page: string, heading: string): string[] {
 }
 
 const ETCD_UNIT = read('deploy/systemd/holdfast-etcd.service');
-const HOLDFAST_UNIT = read('deploy/systemd/holdfast.service');
 const settingOf = (unit: string, name: string): string => new RegExp(`^${name}=(.*)`, 'm').exec(unit)![1];
 /** In a unit, `$$` stands for `$`. */
 const ETCD_SCRIPT = /^ExecStart=\/bin\/sh -c '([^']*)'$/m.exec(ETCD_UNIT)![1].replaceAll(/\$(?=\$)/g, '');
 
 export const MACHINES = [1, 2, 3];
 
-/** Shell scripts that start a program as its unit does. Flags can be appended. */
+/** A shell script that starts etcd with the command of its unit. Flags can be appended. */
 export const START_ETCD = `set -a; . /etc/holdfast/etcd.env; unset ${settingOf(ETCD_UNIT, 'UnsetEnvironment')}; ${ETCD_SCRIPT}`;
-export const START_HOLDFAST = `set -a; ${settingOf(HOLDFAST_UNIT, 'Environment')}; . /etc/holdfast/holdfast.env
-  exec ${settingOf(HOLDFAST_UNIT, 'ExecStart')}`;

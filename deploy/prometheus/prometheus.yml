@@ -14,12 +14,13 @@ scrape_configs:
   - job_name: holdfast
     # With API keys, name a file that contains a key with the `read` right:
     # authorization: { credentials_file: /etc/prometheus/holdfast-key }
-    # With TLS and a private CA:
+    # With TLS and a private CA, such as ca.crt of holdfast cluster:
     # scheme: https
     # tls_config: { ca_file: /etc/prometheus/ca.pem }
     static_configs:
       - targets: ['127.0.0.1:7420']
   # Alertmanager groups the alerts of one shard by the label `shard`.
+  # The members of holdfast cluster have their metrics on port 2381.
   - job_name: etcd
     static_configs:
       - targets: ['127.0.0.1:2379']

@@ -16,7 +16,6 @@ export const ipv6Of = (host: number): string => `fd00:${host}::1`;
 export class Hosts {
   private readonly ip: string;
   private readonly nft: string;
-  private readonly programs = new Map<number, ChildProcess[]>();
 
   private constructor(ip: string, nft: string) {
     this.ip = ip;
@@ -42,13 +41,13 @@ export class Hosts {
   async powerOn(host: number): Promise<void> {
     await this.shell(`ip netns add h${host}`);
     await this.plugIn(host);
-    this.programs.set(host, []);
   }
 
   /** The cable goes first, so that no peer gets a FIN or RST. */
-  async powerOff(host: number): Promise<void> {
-    await this.shell(`ip -n router link del h${host}; ip netns del h${host}`);
-    for (const program of this.programs.get(host)!) program.kill('SIGKILL');
+  powerOff(host: number): Promise<void> {
+    return this.shell(`ip -n router link del h${host}
+      while pids=$(ip netns pids h${host}); [[ $pids ]]; do kill -KILL $pids || true; done
+      ip netns del h${host}`);
   }
 
   run(host: number, command: readonly string[], logFile: string): ChildProcess {
@@ -56,7 +55,6 @@ export class Hosts {
     // In a session of its own, each program gets its own share of a busy machine.
     const args = ['netns', 'exec', `h${host}`, ...command];
     const program = spawn(this.ip, args, { detached: true, stdio: ['ignore', log, log] });
-    this.programs.get(host)!.push(program);
     closeSync(log);
     return program;
   }

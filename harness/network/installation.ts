@@ -1,8 +1,9 @@
-/** `holdfast cluster install` on one machine, in the situations that an operator meets. Nothing is started. */
-import { readdirSync, readFileSync, statSync } from 'node:fs';
-import { addressOf, Hosts } from './hosts.ts';
+/** `holdfast cluster install` on one machine, in the situations that an operator meets. */
+import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { addressOf } from './hosts.ts';
 import { systemOf } from './machine-system.ts';
 import { shellOn } from './machines.ts';
+import { attempt, type Ended, hostsFor } from './operator.ts';
 
 const INSTALL = "holdfast cluster install 'my prod/m1'";
 const fake = (program: string, script: string): string =>
@@ -29,50 +30,52 @@ const STEPS = {
   'mixed copy': changed('cp other/m1/etcd.pem copy'),
   'edited address': changed(`sed -i 's/^ADDRESS=.*/ADDRESS=10.0.0.9/' copy/etcd.env`),
   'no keys': changed('rm copy/keys.yaml'),
+  'exported setting': changed('echo export ETCD_METRICS=basic >> copy/etcd.env'),
   "Debian's etcd": listening(2379),
+  'port of the metrics': listening(2381),
   'old data': `mkdir -p /var/lib/holdfast-etcd/member; trap 'rm -r /var/lib/holdfast-etcd' EXIT; ${INSTALL}`,
   'made by hand': `mkdir /etc/holdfast; touch /etc/holdfast/holdfast.env; trap 'rm -r /etc/holdfast' EXIT; ${INSTALL}`,
   interrupted: `mkdir -p /var/lib/holdfast-etcd/lost+found; ${fake('systemctl', 'echo no bus >&2; exit 1')}; ${INSTALL}`,
   'other cluster meanwhile': 'holdfast cluster install other/m1',
-  resumed: `rm /etc/holdfast/etcd-ca.crt; ${changed('chmod -R a+rwX copy; chown -R 65534 copy')}`,
+  'wrong setting': `echo HOLDFAST_WORKERS=many >> /etc/holdfast/holdfast.env; ${INSTALL}`,
+  resumed: `rm /etc/holdfast/{etcd-ca.crt,holdfast.env}; ${changed('chmod -R a+rwX copy; chown -R 65534 copy')}`,
   'other cluster': 'holdfast cluster install other/m1',
   'other machine': "holdfast cluster install 'my prod/m2'",
+  'same certificates': INSTALL,
   renewed: `echo 'keys: []' > /etc/holdfast/keys.yaml; echo HOLDFAST_WORKERS=2 >> /etc/holdfast/holdfast.env
     rm /etc/holdfast/cluster-key; holdfast cluster renew 'my prod' >/dev/null; ${INSTALL}`,
+  'older copy': 'holdfast cluster install copy',
   stopped: `${fake('systemctl', 'exit 3')}; ${INSTALL}`,
 } as const;
 
 export type Step = keyof typeof STEPS;
 
-export interface Outcome {
-  readonly code: number;
-  readonly output: string;
-  /** Afterwards: the lines of /etc/passwd, the calls of systemctl, and the files of /etc/holdfast. */
+export interface Outcome extends Ended {
+  /** Afterwards: the lines of /etc/passwd, the calls of systemctl that change something, and the files of /etc/holdfast. */
   readonly users: string;
   readonly systemctl: string;
   readonly files: Record<string, { readonly access: string; readonly text: string }>;
 }
 
 export async function runInstallation(): Promise<Record<Step, Outcome>> {
-  const hosts = await Hosts.create();
-  await hosts.powerOn(1);
+  const hosts = await hostsFor([1]);
   const machines = `m1=${addressOf(1)} m2=${addressOf(2)} m3=unknown.invalid`;
   await shellOn(
     hosts,
     1,
     `touch /etc/systemctl.log; for out in 'my prod' other; do holdfast cluster create ${machines} --out "$out"; done`,
   );
+  // As Windows saves "Unicode".
+  const settings = 'my prod/m1/holdfast.env';
+  writeFileSync(settings, `\ufeff${readFileSync(settings, 'utf8').replaceAll('\n', '\r\n')}`, 'utf16le');
   const outcomes: Record<string, Outcome> = {};
   for (const [step, script] of Object.entries(STEPS)) {
-    const ended = await shellOn(hosts, 1, script).then(
-      (output) => ({ code: 0, output }),
-      ({ code, stderr }: { code: number; stderr: string }) => ({ code, output: stderr }),
-    );
+    const ended = await attempt(hosts, 1, script);
     const etc = (name: string): string => readFileSync(`${systemOf(1)}/etc/${name}`, 'utf8');
     outcomes[step] = {
       ...ended,
       users: etc('passwd'),
-      systemctl: etc('systemctl.log'),
+      systemctl: etc('systemctl.log').replaceAll(/^show .*\n/gm, ''),
       files: installedFiles(),
     };
   }

@@ -1,11 +1,11 @@
 /** The life of a cluster that `holdfast cluster` has set up: renewing its certificates, and replacing a machine. */
 import assert from 'node:assert/strict';
 import { X509Certificate } from 'node:crypto';
-import { appendFileSync, readFileSync, symlinkSync } from 'node:fs';
+import { appendFileSync, readFileSync } from 'node:fs';
 import { request } from 'node:https';
 import type { TLSSocket } from 'node:tls';
 import { issue, validFor } from '../../src/cli/authority.ts';
-import type { Cluster } from '../../src/cli/cluster/machine-files.ts';
+import type { Cluster } from '../../src/cli/cluster/record.ts';
 import { http } from '../../src/client/http-link.ts';
 import { Holdfast } from '../../src/client/index.ts';
 import { commandsOf, MACHINES } from '../guide.ts';
@@ -13,43 +13,17 @@ import { until } from '../patience.ts';
 import { PATIENT_REQUEST_MS, PATIENT_SERVER } from '../servers/failure-timeout.ts';
 import { pause } from '../servers/holdfast.ts';
 import { provideTool } from '../servers/programs/table.ts';
-import { addressOf, CLIENTS, Hosts, ipv6Of } from './hosts.ts';
+import { addressOf, CLIENTS, type Hosts, ipv6Of } from './hosts.ts';
 import { onMachine, systemOf } from './machine-system.ts';
-import { installMachines, shellOn, startUnits } from './machines.ts';
+import { installMachines, shellOn } from './machines.ts';
+import { addTool, ADMIN, attempt, hostsFor, reboot, serving, SLOWLY } from './operator.ts';
 
-const ADMIN = 'set -a; . prod/admin.env; set +a\n';
-const SLOWLY = { timeout: 120_000, interval: 250 };
 const PORTS = [7420, 2379, 2380];
 const CALL_EVERY_MS = 20;
 
 const urlOf = (machine: number): string => `https://${addressOf(machine)}:7420`;
 const read = (path: string): string => readFileSync(path, 'utf8');
 const serialOf = (path: string): string => new X509Certificate(read(path)).serialNumber;
-
-async function threeHosts(): Promise<Hosts> {
-  const hosts = await Hosts.create();
-  for (const machine of MACHINES) await hosts.powerOn(machine);
-  return hosts;
-}
-
-/** Returns the addresses of the processes, once that many serve. */
-function serving(hosts: Hosts, count: number): Promise<string[]> {
-  return until(async () => {
-    const output = await shellOn(
-      hosts,
-      CLIENTS,
-      `${ADMIN}holdfast wait --timeout 1m >&2; holdfast status --json || true`,
-    );
-    const { processes } = JSON.parse(output) as {
-      processes: { address: string; state: string; slots: number }[];
-    };
-    const addresses = processes
-      .filter(({ state, slots }) => state === 'serving' && slots > 0)
-      .map((one) => one.address);
-    assert.equal(addresses.length, count, output);
-    return addresses;
-  }, SLOWLY);
-}
 
 /** Returns the serial number of the server's certificate, if a new connection gets a response. */
 function connect(machine: number, port: number, client: { pem?: string; apiKey?: string }): Promise<string> {
@@ -116,12 +90,15 @@ async function etcdAdmits(hosts: Hosts, apiKey: string): Promise<string[]> {
 }
 
 async function renewal() {
-  Object.assign(process.env, PATIENT_SERVER);
-  const hosts = await threeHosts();
-  const apiKey = await installMachines(hosts);
-  for (const machine of MACHINES) startUnits(hosts, machine);
+  const hosts = await hostsFor(MACHINES);
+  const apiKey = await installMachines(hosts, { settings: PATIENT_SERVER });
   const processes = await serving(hosts, 3);
   const admitted = await etcdAdmits(hosts, apiKey);
+  const [metrics, keys] = await Promise.all([
+    fetch(`http://${addressOf(1)}:2381/metrics`).then((response) => response.text()),
+    fetch(`http://${addressOf(1)}:2381/v3/kv/range`, { method: 'POST', body: '{"key":"AA=="}' }),
+  ]);
+  const metricsPort = { hasLeader: /^etcd_server_has_leader 1$/m.test(metrics), keysStatus: keys.status };
   const pem = read('prod/m1/etcd.pem');
   const shown = (): Promise<string[]> =>
     Promise.all(MACHINES.flatMap((machine) => PORTS.map((port) => connect(machine, port, { pem }))));
@@ -134,13 +111,18 @@ async function renewal() {
   );
   await until(async () => assert.deepEqual(await shown(), renewed));
   const load = await stopLoad();
-  return { processes, admitted, unchanged: before.filter((serial) => renewed.includes(serial)), load };
+  return {
+    processes,
+    admitted,
+    metricsPort,
+    unchanged: before.filter((serial) => renewed.includes(serial)),
+    load,
+  };
 }
 
 /** m1 has a name with an IPv4 address, m2 an IPv6 address, and m3 a name with an IPv6 address. */
 async function hostNames() {
-  Object.assign(process.env, PATIENT_SERVER);
-  const hosts = await threeHosts();
+  const hosts = await hostsFor(MACHINES);
   await hosts.addIPv6(MACHINES);
   for (const machine of [...MACHINES, CLIENTS]) {
     onMachine(machine, '');
@@ -153,8 +135,7 @@ async function hostNames() {
     (await provideTool('ip')).path,
     ...'address add fd00:2::7/64 dev eth0 nodad'.split(' '),
   ]);
-  await installMachines(hosts, ['One.test', ipv6Of(2), 'three.test']);
-  for (const machine of MACHINES) startUnits(hosts, machine);
+  await installMachines(hosts, { names: ['One.test', ipv6Of(2), 'three.test'], settings: PATIENT_SERVER });
   const processes = await serving(hosts, 3);
   const doctors = [];
   for (const machine of MACHINES)
@@ -168,22 +149,27 @@ async function hostNames() {
   return { processes, doctors };
 }
 
-/** Follows the guide, from the first command to the replacement of a machine that has lost its power. */
+/** Runs the guide's etcdctl commands on m1. */
+async function replaceMember(hosts: Hosts): Promise<void> {
+  const [environment, list, remove, add] = commandsOf('deploy', 'Replacing a machine')[1].split('\n');
+  const run = (command: string): Promise<string> => shellOn(hosts, 1, `${environment}\n${command}`);
+  const [id] = /^\w+(?=, started, m3)/m.exec(await until(() => run(list), SLOWLY))!;
+  // etcd rejects changes until its members have been connected for 5 s, and one that times out may still take effect.
+  await until(async () => !(await run(list)).includes(id) || run(remove.replace(' ID', ` ${id}`)), SLOWLY);
+  await until(async () => (await run(list)).includes('unstarted') || run(add), SLOWLY);
+}
+
+/** Follows the guide, from the first command to the replacement of a machine, which then loses its disk. */
 async function replacement() {
   const [create, install, use] = commandsOf('deploy', 'Three machines');
-  const [renew, changeMembers, join, update] = commandsOf('deploy', 'Replacing a machine');
-  const hosts = await threeHosts();
-  const etcdctl = (await provideTool('etcdctl')).path;
+  const [renew, , join, update] = commandsOf('deploy', 'Replacing a machine');
+  const hosts = await hostsFor(MACHINES);
+  await addTool('etcdctl', [1]);
   await shellOn(hosts, CLIENTS, create);
-  for (const machine of MACHINES) {
-    await shellOn(
-      hosts,
-      machine,
-      `cd prod; ${/^sudo holdfast.*/m.exec(install)![0].replace('m1', `m${machine}`)}`,
-    );
-    startUnits(hosts, machine);
-  }
-  symlinkSync(etcdctl, `${systemOf(1)}/usr/local/sbin/etcdctl`);
+  const installOne = /^sudo holdfast.*/m.exec(install)![0];
+  await Promise.all(
+    MACHINES.map((one) => shellOn(hosts, one, `cd prod; ${installOne.replace('m1', `m${one}`)}`)),
+  );
   const firstUse = await shellOn(hosts, CLIENTS, use);
   const token = (await shellOn(hosts, CLIENTS, `${ADMIN}holdfast acquire kept --ttl 1h`)).trim();
   const keys = 'holdfast keys create --principal later --right read --file /etc/holdfast/keys.yaml';
@@ -196,22 +182,23 @@ async function replacement() {
   const wiped = await hosts.call(3, onMachine(33, 'holdfast cluster install prod/m3')).catch(String);
   await hosts.powerOff(3);
 
-  await hosts.powerOn(4);
-  const steps = await shellOn(hosts, CLIENTS, renew);
-  const [environment, list, ...changes] = changeMembers.trim().split('\n');
-  const [id] = /^\w+(?=, started, m3)/m.exec(await shellOn(hosts, 1, `${environment}\n${list}`))!;
-  // etcd rejects changes until its members have been connected for 5 s.
-  for (const change of changes)
-    await until(() => shellOn(hosts, 1, `${environment}\n${change.replace(/ ID\b/, ` ${id}`)}`), SLOWLY);
-  const withoutKeys = await shellOn(hosts, 4, `cd prod; ${join}`).catch(String);
+  await hosts.powerOn(5);
+  await shellOn(hosts, CLIENTS, renew);
+  const withoutKeys = await attempt(hosts, 5, `cd prod; ${join}`);
   await shellOn(hosts, 1, 'cp /etc/holdfast/keys.yaml prod/m3');
-  await shellOn(hosts, 4, `cd prod; ${join}`);
-  startUnits(hosts, 4);
+  const unexpected = await attempt(hosts, 5, `cd prod; ${join}`);
+  await replaceMember(hosts);
+  await shellOn(hosts, 5, `cd prod; ${join}`);
+  await shellOn(hosts, 1, `cd prod; ${update}`);
   await serving(hosts, 3);
-  await shellOn(hosts, 1, update);
-  await hosts.powerOff(1);
-  await hosts.powerOn(1);
-  startUnits(hosts, 1);
+
+  await reboot(hosts, 5, 'rm -r /var/lib/holdfast-etcd');
+  const sameFolder = await attempt(hosts, 5, `cd prod; ${join}`);
+  const withoutDisk = read('holdfast-etcd-5.log').trim().split('\n').at(-1);
+  await shellOn(hosts, CLIENTS, renew);
+  const sameMember = await attempt(hosts, 5, `cd prod; ${join}`);
+  await replaceMember(hosts);
+  await shellOn(hosts, 5, `cd prod; ${join}`);
   await serving(hosts, 3);
 
   // Now there is no quorum without the new member, and m1 must reach it.
@@ -221,10 +208,11 @@ async function replacement() {
   const seenByLaterKey = await shellOn(
     hosts,
     CLIENTS,
-    `${ADMIN}HOLDFAST_API_KEY=${laterKey} holdfast get kept --json --url ${urlOf(4)}`,
+    `${ADMIN}HOLDFAST_API_KEY=${laterKey} holdfast get kept --json --url ${urlOf(5)}`,
   );
   const shards = read(`${systemOf(1)}/etc/holdfast/shards.yaml`);
-  return { firstUse, survivors, wiped, steps, withoutKeys, last, seenByLaterKey, shards };
+  const rejections = { wiped, withoutKeys, unexpected, withoutDisk, sameFolder, sameMember };
+  return { firstUse, survivors, ...rejections, last, seenByLaterKey, shards };
 }
 
 export const LIFECYCLE = { renewal, 'host-names': hostNames, replacement };

@@ -2,8 +2,8 @@
  * The files of a host in a sandbox. Each machine has its own /etc, /opt, /var/lib and /usr/local/sbin, in the folder
  * `system-N` of the working directory, and shares the rest. It has Holdfast, Node and etcd.
  *
- * systemd can't run here, so `systemctl` only records its arguments in /etc/systemctl.log, and `sudo` runs its
- * command. `npm run test:deploy` has the real ones.
+ * systemd can't run here, so `systemctl` is a stand-in (systemctl.sh), and `sudo` only runs its command.
+ * `npm run test:deploy` has the real ones.
  */
 import { existsSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
@@ -19,8 +19,6 @@ const ETC = {
   // No name is looked up in DNS.
   'nsswitch.conf': 'passwd: files\ngroup: files\nhosts: files\n',
 };
-
-const SCRIPTS = { systemctl: 'echo "$@" >> /etc/systemctl.log', sudo: 'exec "$@"' };
 
 /** An entry of the real /opt or /var/lib stays visible if it has the checkout, a program or the working directory. */
 const MOUNT = `for folder in /opt /var/lib; do
@@ -41,18 +39,24 @@ export const systemOf = (machine: number): string => resolve(`system-${machine}`
 /** Returns the command that runs a script with the machine's files. */
 export function onMachine(machine: number, script: string): string[] {
   const system = systemOf(machine);
-  if (!existsSync(system)) createSystem(system);
+  if (!existsSync(system)) createSystem(machine);
   const variables = [`SYSTEM=${system}`, `NEEDED=${[ROOT, process.execPath, ETCD, system].join('/ ')}/`];
   return ['env', ...variables, 'unshare', '--mount', 'bash', '-eo', 'pipefail', '-c', `${MOUNT}\n${script}`];
 }
 
-function createSystem(system: string): void {
+function createSystem(machine: number): void {
+  const system = systemOf(machine);
   for (const folder of ['etc', 'opt', 'var/lib', 'usr/local/sbin'])
     mkdirSync(`${system}/${folder}`, { recursive: true });
   for (const [name, text] of Object.entries(ETC)) writeFileSync(`${system}/etc/${name}`, text);
   symlinkSync(ROOT, `${system}/opt/holdfast`);
-  const programs = { node: process.execPath, etcd: ETCD, holdfast: '/opt/holdfast/dist/cli/main.js' };
+  const programs = {
+    node: process.execPath,
+    etcd: ETCD,
+    holdfast: '/opt/holdfast/dist/cli/main.js',
+    systemctl: '/opt/holdfast/harness/network/systemctl.sh',
+  };
   for (const [name, path] of Object.entries(programs)) symlinkSync(path, `${system}/usr/local/sbin/${name}`);
-  for (const [name, script] of Object.entries(SCRIPTS))
-    writeFileSync(`${system}/usr/local/sbin/${name}`, `#!/bin/sh\n${script}\n`, { mode: 0o755 });
+  writeFileSync(`${system}/usr/local/sbin/sudo`, '#!/bin/sh\nexec "$@"\n', { mode: 0o755 });
+  writeFileSync(`${system}/etc/systemctl.env`, `LOGS='${resolve()}' MACHINE=${machine}\n`);
 }

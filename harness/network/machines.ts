@@ -1,9 +1,10 @@
 /** The three machines of docs/operating/deploy.md, with default settings, each on a host of its own. */
-import { readFileSync } from 'node:fs';
+import { appendFileSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Agent, fetch } from 'undici';
 import { trustAuthority } from '../../src/cli/client/trust.ts';
-import { MACHINES, START_ETCD, START_HOLDFAST } from '../guide.ts';
+import { variablesText } from '../../src/cli/cluster/variables.ts';
+import { MACHINES } from '../guide.ts';
 import { until } from '../patience.ts';
 import { TEST_FRONT } from '../servers/front.ts';
 import { addressOf, CLIENTS, Hosts } from './hosts.ts';
@@ -14,7 +15,6 @@ const SETTLING = { timeout: 120_000, interval: 250 };
 const QUERY_MS = 4_000;
 /** An even share is 1,365. */
 const SHARE_MIN = 1_200;
-const DIRECT = '--direct-routing';
 
 interface EtcdStatus {
   readonly leader: string;
@@ -23,8 +23,8 @@ interface EtcdStatus {
 
 /** The published times of the faults are those of Holdfast without TLS, so its cases need this variable for TLS. */
 const HAS_TLS = Boolean(process.env['HOLDFAST_TEST_TLS']);
-const ALLOW_ROUTING = "sed -i 's/^\\( *- \\)operate$/&\\n\\1route/' /etc/holdfast/keys.yaml";
-const DISABLE_TLS = 'sed -i /^HOLDFAST_TLS_/d /etc/holdfast/holdfast.env';
+const ALLOW_ROUTING = "sed -i 's/^\\( *- \\)operate$/&\\n\\1route/' prod/m?/keys.yaml";
+const DISABLE_TLS = 'sed -i /^HOLDFAST_TLS_/d prod/m?/holdfast.env';
 
 export const urlOf = (machine: number): string =>
   `${HAS_TLS ? 'https' : 'http'}://${addressOf(machine)}:7420`;
@@ -33,20 +33,26 @@ export const urlOf = (machine: number): string =>
 export const shellOn = (hosts: Hosts, machine: number, script: string): Promise<string> =>
   hosts.call(machine, onMachine(machine, script));
 
-/** Creates the folder `prod`, and installs it on three hosts. Nothing runs yet. Returns the admin's API key. */
-export async function installMachines(hosts: Hosts, names = MACHINES.map(addressOf)): Promise<string> {
+interface Setup {
+  /** The host of each machine. */
+  readonly names?: readonly string[];
+  readonly settings?: Readonly<Record<string, string>>;
+  /** A script that changes the folder before it is installed. */
+  readonly edit?: string;
+}
+
+/** Creates the folder `prod`, and installs it on three hosts, which starts their units. Returns the admin's API key. */
+export async function installMachines(
+  hosts: Hosts,
+  { names = MACHINES.map(addressOf), settings = {}, edit = '' }: Setup = {},
+): Promise<string> {
   const machines = names.map((host, i) => `m${i + 1}=${host}`).join(' ');
-  await shellOn(hosts, CLIENTS, `holdfast cluster create ${machines} --out prod`);
+  await shellOn(hosts, CLIENTS, `holdfast cluster create ${machines} --out prod\n${edit}`);
+  const lines = variablesText({ HOLDFAST_FRONT: TEST_FRONT, HOLDFAST_LOG: 'json', ...settings });
+  for (const machine of MACHINES) appendFileSync(`prod/m${machine}/holdfast.env`, lines);
   await Promise.all(MACHINES.map((one) => shellOn(hosts, one, `holdfast cluster install prod/m${one}`)));
   trustAuthority('prod/ca.crt');
   return /hf_\S+/.exec(readFileSync('prod/admin.env', 'utf8'))![0];
-}
-
-/** Starts the programs of both units. */
-export function startUnits(hosts: Hosts, machine: number, flags = ''): void {
-  const holdfast = `${START_HOLDFAST} --front ${TEST_FRONT} --log json ${flags}`;
-  for (const [name, script] of Object.entries({ etcd: START_ETCD, holdfast }))
-    hosts.run(machine, onMachine(machine, script), `${name}-${machine}.log`);
 }
 
 export class Machines {
@@ -66,11 +72,11 @@ export class Machines {
   static async start(folder: string, leader: number): Promise<Machines> {
     const hosts = await Hosts.create();
     for (const machine of MACHINES) await hosts.powerOn(machine);
-    const machines = new Machines(hosts, folder, await installMachines(hosts));
-    for (const machine of MACHINES) {
-      await shellOn(hosts, machine, HAS_TLS ? ALLOW_ROUTING : `${ALLOW_ROUTING}; ${DISABLE_TLS}`);
-      startUnits(hosts, machine, DIRECT);
-    }
+    const apiKey = await installMachines(hosts, {
+      settings: { HOLDFAST_DIRECT_ROUTING: 'on' },
+      edit: HAS_TLS ? ALLOW_ROUTING : `${ALLOW_ROUTING}; ${DISABLE_TLS}`,
+    });
+    const machines = new Machines(hosts, folder, apiKey);
     await until(() => machines.makeLeader(leader), SETTLING);
     await machines.balanced();
     return machines;
@@ -78,7 +84,7 @@ export class Machines {
 
   async boot(machine: number): Promise<void> {
     await this.hosts.powerOn(machine);
-    startUnits(this.hosts, machine, DIRECT);
+    await shellOn(this.hosts, machine, 'systemctl boot');
   }
 
   /** Resolves when every process is ready and owns its share of the slots. */

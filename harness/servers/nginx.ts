@@ -15,6 +15,8 @@ interface NginxOptions {
   readonly ports: readonly number[];
   /** '' leaves the file's checks as they are. By default, nginx accepts any process, also an embedded one. */
   readonly clusterId?: string;
+  /** The path of a CA's certificate. With it, nginx uses TLS to the processes, as the file's comments say. */
+  readonly ca?: string;
   /** Uses the common `proxy_pass` with a path, which decodes %2F and merges slashes. */
   readonly changesPaths?: boolean;
 }
@@ -49,14 +51,22 @@ export async function startNginx(options: NginxOptions): Promise<Nginx> {
   return { url: `http://127.0.0.1:${port}${NGINX_PREFIX}`, port, stop: () => server.kill() };
 }
 
-async function suppliedConfig(port: number, { ports, clusterId }: NginxOptions): Promise<string> {
-  return (await readFile(join(ROOT, 'deploy/nginx/nginx.conf'), 'utf8'))
+async function suppliedConfig(port: number, { ports, clusterId, ca }: NginxOptions): Promise<string> {
+  const supplied = await readFile(join(ROOT, 'deploy/nginx/nginx.conf'), 'utf8');
+  return (ca === undefined ? supplied : withTls(supplied, ca))
     .replace('listen 127.0.0.1:7420', `listen 127.0.0.1:${port}`)
     .replace('"" "";', `"" "${clusterId ?? ''}";`)
     .replace('"" etcd;', (line) => (clusterId === undefined ? '' : line))
     .replaceAll(/(?: +server 127\.0\.0\.1:\d+(.*\n))+/g, (_, rest: string) =>
       ports.map((one) => `server 127.0.0.1:${one}${rest}`).join(''),
     );
+}
+
+function withTls(config: string, ca: string): string {
+  return config
+    .replaceAll('proxy_pass http:', 'proxy_pass https:')
+    .replaceAll('# proxy_ssl_', 'proxy_ssl_')
+    .replace('/etc/nginx/holdfast-ca.crt', ca);
 }
 
 function commonConfig(port: number, { ports }: NginxOptions): string {

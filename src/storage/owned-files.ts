@@ -19,7 +19,11 @@ export function inheritOwner(path: string): void {
 }
 
 /** Replaces a small file atomically, because processes may share the folder. Creates the folder if needed. */
-export async function replaceFile(path: string, content: string, isDurable = true): Promise<void> {
+export async function replaceFile(
+  path: string,
+  content: string | Uint8Array,
+  isDurable = true,
+): Promise<void> {
   const folder = dirname(path);
   if ((await mkdir(folder, { recursive: true, mode: 0o700 })) !== undefined) inheritOwner(folder);
   const next = `${path}.${process.pid}-${threadId}`;

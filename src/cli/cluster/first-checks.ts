@@ -1,47 +1,59 @@
-/** Checks that a machine can become a member, before its first installation. */
+/** Checks that a machine can join the cluster, before its first installation. */
 import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
-import type { IncomingMessage } from 'node:http';
-import { request } from 'node:https';
+import { existsSync, readdirSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
-import { json } from 'node:stream/consumers';
 import { withoutBrackets } from '../../platform/config/urls/address.ts';
-import { CommandError, Exit } from '../exit.ts';
+import { askMembers } from './etcd-members.ts';
 import { FILES } from './machine-files.ts';
-import { type MachineFolder, variablesIn } from './machine-folder.ts';
+import type { MachineFolder } from './machine-folder.ts';
 import { PORTS, urlOf } from './machines.ts';
-import { DATA_FOLDERS } from './system.ts';
+import { unavailable } from './system.ts';
+import { DATA_FOLDERS, listenerOf } from './units.ts';
+import { variablesIn } from './variables.ts';
 
-/** A member without a quorum accepts connections, but doesn't respond. */
-const MEMBER_LIST_MS = 3_000;
-
-interface EtcdMember {
-  readonly peerURLs: readonly string[];
-  /** A member publishes these when it first runs. */
-  readonly clientURLs?: readonly string[];
-}
-
-const unavailable = (message: string): CommandError => new CommandError(Exit.unavailable, message);
+const GUIDE = '"Replacing a machine" in docs/operating/deploy.md';
 
 /** @throws CommandError */
 export async function checkNewMachine(folder: MachineFolder): Promise<void> {
   await checkAddress(folder);
   await checkPorts(folder);
-  for (const path of DATA_FOLDERS) {
+  for (const path of Object.values(DATA_FOLDERS)) {
     // A disk of its own has this folder from the start.
     if (existsSync(path) && readdirSync(path).some((name) => name !== 'lost+found'))
       throw unavailable(
         `${path} has the data of an earlier installation. If no client relies on its locks, move it away`,
       );
   }
-  if (await hasRunBefore(folder)) {
-    // With an empty disk, the member would vote without knowing what it has acknowledged.
+  if (folder.isMember) await checkNewMember(folder);
+}
+
+/**
+ * A member that has run before would vote without knowing what it has acknowledged.
+ *
+ * @throws CommandError
+ */
+export async function checkNewMember(folder: MachineFolder): Promise<void> {
+  const { name, members, isReplacement } = folder;
+  const views = await askMembers(
+    folder,
+    members.filter((one) => one.name !== name),
+  );
+  const entries = views
+    .flatMap((view) => view.members)
+    .filter(({ peerURLs }) => peerURLs.includes(urlOf(folder, 'etcdPeers')));
+  if (entries.some(({ clientURLs }) => clientURLs !== undefined))
     throw unavailable(
-      `the cluster's etcd already has a member ${folder.name}, whose data is not on this machine. Follow "Replacing a machine" in docs/operating/deploy.md`,
+      `the cluster's etcd already has a member ${name}, whose data is not on this machine. Follow ${GUIDE}`,
     );
-  }
+  // The members of a new cluster don't respond yet, so only a replacement can require an entry.
+  if (isReplacement && entries.length === 0)
+    throw unavailable(
+      views.length === 0
+        ? `no other member of etcd responds on port ${PORTS.etcd}, so the replacement has nothing to join`
+        : `the cluster's etcd does not expect ${name} yet. Run etcdctl member add, as in ${GUIDE}`,
+    );
 }
 
 /** Returns the code of the error, if there is one. */
@@ -68,43 +80,24 @@ async function checkAddress({ name, host, path }: MachineFolder): Promise<void> 
   );
 }
 
-async function checkPorts({ path, host }: MachineFolder): Promise<void> {
-  const etcdHost = variablesIn(path, FILES.etcdEnv)['LISTEN'] ?? host;
-  const { HOLDFAST_HOST = host, HOLDFAST_PORT = PORTS.holdfast } = variablesIn(path, FILES.holdfastEnv);
+async function checkPorts(folder: MachineFolder): Promise<void> {
+  const { LISTEN = folder.host, ETCD_LISTEN_METRICS_URLS } = variablesIn(join(folder.path, FILES.etcdEnv));
+  const etcdPorts = [
+    PORTS.etcd,
+    PORTS.etcdPeers,
+    ...(ETCD_LISTEN_METRICS_URLS === undefined ? [PORTS.etcdMetrics] : []),
+  ];
   const etcdAdvice = "If Debian's etcd has it, run systemctl disable --now etcd";
-  for (const [address, port, advice] of [
-    [etcdHost, PORTS.etcd, etcdAdvice],
-    [etcdHost, PORTS.etcdPeers, etcdAdvice],
-    [HOLDFAST_HOST, Number(HOLDFAST_PORT), 'If Holdfast already runs here, stop it first'],
-  ] as const) {
-    const code = await tryListening(address, port);
+  const listeners = [
+    ...(folder.isMember ? etcdPorts : []).map((port) => ({ host: LISTEN, port, advice: etcdAdvice })),
+    { ...listenerOf(folder), advice: 'If Holdfast already runs here, stop it first' },
+  ];
+  for (const { host, port, advice } of listeners) {
+    const code = await tryListening(host, port);
     if (code === 'EADDRINUSE') throw unavailable(`port ${port} is in use. ${advice}`);
     if (code !== undefined) {
       const fix = `Change LISTEN in ${FILES.etcdEnv} and HOLDFAST_HOST in ${FILES.holdfastEnv}; a kernel without IPv6 needs 0.0.0.0`;
-      throw unavailable(`this machine can't listen on ${address}: ${code}. ${fix}`);
+      throw unavailable(`this machine can't listen on ${host}: ${code}. ${fix}`);
     }
   }
-}
-
-/** Asks the other members. Those of a new cluster don't respond yet. */
-async function hasRunBefore(folder: MachineFolder): Promise<boolean> {
-  const own = urlOf(folder, 'etcdPeers');
-  const others = folder.members.match(/(?<==)https:[^,]+/g)?.filter((url) => url !== own) ?? [];
-  const lists = await Promise.all(others.map((url) => membersAt(url, folder).catch(() => [])));
-  return lists.flat().some(({ peerURLs, clientURLs }) => peerURLs.includes(own) && clientURLs !== undefined);
-}
-
-async function membersAt(peerUrl: string, { path, etcdCa }: MachineFolder): Promise<EtcdMember[]> {
-  const pem = readFileSync(join(path, FILES.etcd));
-  const call = request(new URL('/v3/cluster/member/list', peerUrl), {
-    method: 'POST',
-    port: PORTS.etcd,
-    agent: false,
-    ca: etcdCa.toString(),
-    cert: pem,
-    key: pem,
-    signal: AbortSignal.timeout(MEMBER_LIST_MS),
-  });
-  const [response] = (await once(call.end('{}'), 'response')) as [IncomingMessage];
-  return ((await json(response)) as { members?: EtcdMember[] }).members ?? [];
 }

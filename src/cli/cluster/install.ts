@@ -1,32 +1,39 @@
 /**
  * `holdfast cluster install`. What it does depends on /etc/holdfast:
  *
- *   has none of the files    check the machine, copy the files, start the units
- *   has the file UNFINISHED  an earlier run was interrupted: copy the missing files, start the units
- *   is this machine's        replace the two certificates. Stopped units stay stopped, as a restore needs
- *   anything else            reject the folder
+ *   has none of the files      check the machine, copy the files, start the units
+ *   has the file UNFINISHED    an earlier run was interrupted: copy the missing files, start the units
+ *   is this machine's          update the certificates and the members' addresses. Stopped units stay stopped
+ *   is an earlier generation   the same, and let etcd join once more: the machine replaces itself after a lost disk
+ *   anything else              reject the folder
  */
-import { chownSync, existsSync, mkdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { chownSync, existsSync, lchownSync, mkdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
+import { replaceFile } from '../../storage/owned-files.ts';
 import { CommandError, Exit } from '../exit.ts';
-import { dayOf } from './cluster-folder.ts';
-import { checkNewMachine } from './first-checks.ts';
-import { FILES, SETTINGS_FOLDER } from './machine-files.ts';
+import { updateAddresses } from './addresses.ts';
+import { checkNewMachine, checkNewMember } from './first-checks.ts';
+import { FILES, installed, joiningVariables, SETTINGS_FOLDER } from './machine-files.ts';
 import {
-  authorityIn,
+  certificateIn,
+  type Identity,
   identityOf,
   type MachineFolder,
   readAllFiles,
   readMachineFolder,
 } from './machine-folder.ts';
 import { urlOf } from './machines.ts';
-import { writeSecretFiles } from './secret-files.ts';
-import { checkSystem, provideUser, startUnits, stoppedUnits } from './system.ts';
+import { dayOf } from './next-steps.ts';
+import { checkEtcd, checkSystem, mustRun, provideUser } from './system.ts';
+import { DATA_FOLDERS, hasEtcdData, JOINED, startUnits, stoppedUnits, UNITS } from './units.ts';
+import { setVariables } from './variables.ts';
 
 /** It names the machine and its cluster, because the files that do so may still be missing. */
 const UNFINISHED = 'unfinished-install';
+const CERTIFICATES = [FILES.server, FILES.etcd];
 
-const installed = (name: string): string => join(SETTINGS_FOLDER, name);
+type Entry = readonly [name: string, content: string | Uint8Array];
+
 const isInstalled = (name: string): boolean => existsSync(installed(name));
 const rejection = (message: string): CommandError => new CommandError(Exit.dataError, message);
 
@@ -39,8 +46,9 @@ export async function installMachine(path: string, now: number): Promise<string>
       `install copies the files to ${SETTINGS_FOLDER}. Move the folder elsewhere first`,
     );
   const folder = readMachineFolder(path, now);
-  const isRenewal = isInstalled(FILES.etcdCa) && !isInstalled(UNFINISHED);
-  const lines = isRenewal ? replaceCertificates(folder) : await installFirst(folder);
+  if (folder.isMember) checkEtcd();
+  const isUpdate = isInstalled(FILES.etcdCa) && !isInstalled(UNFINISHED);
+  const lines = await (isUpdate ? update(folder) : installFirst(folder));
   const isExposed = [path, join(path, FILES.etcd)].every((one) => (statSync(one).mode & 0o077) !== 0);
   return [
     ...lines,
@@ -50,7 +58,7 @@ export async function installMachine(path: string, now: number): Promise<string>
 }
 
 async function installFirst(folder: MachineFolder): Promise<string[]> {
-  const { name, host, etcdCa, members } = folder;
+  const { name, host, etcdCa, members, isMember, isReplacement } = folder;
   const files = readAllFiles(folder);
   const mark = `${name}=${host} ${etcdCa.fingerprint256}\n`;
   if (!isInstalled(UNFINISHED)) {
@@ -66,46 +74,90 @@ async function installFirst(folder: MachineFolder): Promise<string[]> {
       `${SETTINGS_FOLDER} has the unfinished installation of another folder. Install that one, or move ${SETTINGS_FOLDER} away`,
     );
   }
-  const owner = provideUser();
+  const { uid, gid } = provideUser();
   mkdirSync(SETTINGS_FOLDER, { recursive: true, mode: 0o750 });
-  chownSync(SETTINGS_FOLDER, owner.uid, owner.gid);
+  chownSync(SETTINGS_FOLDER, uid, gid);
   const missing = Object.entries(files).filter(([file]) => !isInstalled(file));
-  writeSecretFiles(
-    SETTINGS_FOLDER,
-    { [UNFINISHED]: mark, ...Object.fromEntries(missing), ...certificatesIn(folder) },
-    owner,
-  );
-  startUnits();
+  await installFiles([[UNFINISHED, mark], ...missing]);
+  await installFiles(newCertificates(folder));
+  await startUnits(identityOf(SETTINGS_FOLDER));
   rmSync(installed(UNFINISHED));
-  const count = members.split(',').length;
-  const condition = count === 1 ? '' : ` once ${(count + 1) / 2} of the ${count} machines run`;
+  const isFounder = isMember && !isReplacement && members.length > 1;
+  const condition = isFounder
+    ? ` once ${(members.length + 1) / 2} of the ${members.length} machines run`
+    : '';
   return [
-    `Installed ${name}, which serves at ${urlOf(folder, 'holdfast')}${condition}.`,
-    'journalctl -u holdfast -u holdfast-etcd shows the logs.',
+    `Installed ${name}, which listens at ${urlOf(folder, 'holdfast')}. It serves${condition || ' once it has reached etcd'}: holdfast wait tells when.`,
+    `journalctl -u holdfast${isMember ? ' -u holdfast-etcd' : ''} shows the logs.`,
   ];
 }
 
-function replaceCertificates(folder: MachineFolder): string[] {
-  if (!authorityIn(installed(FILES.etcdCa)).publicKey.equals(folder.etcdCa.publicKey))
-    throw rejection(`${folder.path} belongs to another cluster than the files in ${SETTINGS_FOLDER}`);
-  const { name, host, members } = identityOf(SETTINGS_FOLDER);
-  if (name !== folder.name || host !== folder.host)
-    throw rejection(
-      `${folder.path} is for ${folder.name} at ${folder.host}, but this machine is ${name} at ${host}`,
-    );
-  writeSecretFiles(SETTINGS_FOLDER, certificatesIn(folder), provideUser());
+async function update(folder: MachineFolder): Promise<string[]> {
+  const { name } = folder;
+  const machine = identityOf(SETTINGS_FOLDER);
+  checkSameMachine(folder, machine);
+  const isReplacement = folder.generation > machine.generation;
+  const isRejoining = isReplacement && !hasEtcdData();
+  if (isRejoining) await checkNewMember(folder);
+  const certificates = newCertificates(folder);
+  await installFiles(certificates);
   const lines = [
-    `Replaced the certificates of ${name}, and kept all other files. New connections use them within seconds.`,
+    certificates.length > 0
+      ? `Replaced the certificates of ${name}. New connections use them within seconds.`
+      : `${name} already has these certificates. For new ones, run holdfast cluster renew, and copy the folder again.`,
   ];
-  if (members !== folder.members)
+  const moved = await updateAddresses(SETTINGS_FOLDER, folder.members);
+  for (const one of moved) lines.push(`Changed the address of ${one.name} to ${one.host}.`);
+  if (moved.length > 0) {
+    giveToService([FILES.shards, FILES.etcdEnv]);
     lines.push(
-      `The folder has the members ${folder.members}. If a machine was replaced, update ${FILES.etcdEnv} and ${FILES.shards} in ${SETTINGS_FOLDER}.`,
+      'Holdfast reads addresses at its start. On one machine at a time, run: systemctl restart holdfast',
     );
-  for (const unit of stoppedUnits())
+  }
+  if (isRejoining) {
+    // The unit retries every second, and must not start between the next two steps.
+    mustRun('systemctl', ['stop', UNITS.etcd]);
+    rmSync(JOINED, { force: true });
+    await setVariables(installed(FILES.etcdEnv), joiningVariables(folder.generation));
+    await startUnits(machine);
+    lines.push(`${name} has joined etcd as a new member.`);
+  } else if (isReplacement) {
+    lines.push(
+      `The folder is for a replacement, but etcd still has its data here. To replace the member, stop ${UNITS.etcd}, move ${DATA_FOLDERS.etcd}/member away, and run this command again.`,
+    );
+  }
+  for (const unit of stoppedUnits(machine))
     lines.push(`${unit} is not running. Start it with: systemctl start ${unit}`);
   return lines;
 }
 
-function certificatesIn({ path }: MachineFolder): Record<string, Uint8Array> {
-  return Object.fromEntries([FILES.server, FILES.etcd].map((name) => [name, readFileSync(join(path, name))]));
+function checkSameMachine(folder: MachineFolder, { name, host, etcdCa }: Identity): void {
+  if (!etcdCa.publicKey.equals(folder.etcdCa.publicKey))
+    throw rejection(`${folder.path} belongs to another cluster than the files in ${SETTINGS_FOLDER}`);
+  if (name !== folder.name || host !== folder.host)
+    throw rejection(
+      `${folder.path} is for ${folder.name} at ${folder.host}, but this machine is ${name} at ${host}`,
+    );
+  // An old copy would also bring back the addresses of replaced machines.
+  const issuedAt = (path: string): Date => certificateIn(join(path, FILES.etcd)).validFromDate;
+  if (isInstalled(FILES.etcd) && issuedAt(folder.path) < issuedAt(SETTINGS_FOLDER))
+    throw rejection(`${folder.path} is older than the files in ${SETTINGS_FOLDER}. Copy the current folder`);
+}
+
+/** Returns the folder's certificates that differ from the installed ones. */
+function newCertificates({ path }: MachineFolder): Entry[] {
+  return CERTIFICATES.map((name) => [name, readFileSync(join(path, name))] as const).filter(
+    ([name, content]) => !isInstalled(name) || !content.equals(readFileSync(installed(name))),
+  );
+}
+
+async function installFiles(entries: readonly Entry[]): Promise<void> {
+  for (const [name, content] of entries) await replaceFile(installed(name), content);
+  giveToService(entries.map(([name]) => name));
+}
+
+/** A new file gets the owner of its folder, which an operator may have given to root. */
+function giveToService(names: readonly string[]): void {
+  const { uid, gid } = provideUser();
+  for (const name of names) lchownSync(installed(name), uid, gid);
 }

@@ -11,7 +11,7 @@ export interface Machine {
   readonly host: string;
 }
 
-export const PORTS = { holdfast: 7420, etcd: 2379, etcdPeers: 2380 } as const;
+export const PORTS = { holdfast: 7420, etcd: 2379, etcdPeers: 2380, etcdMetrics: 2381 } as const;
 
 /** The folder beside the machines' folders that has the authorities' keys. */
 export const AUTHORITY = 'authority';
@@ -41,6 +41,29 @@ export function parseMachine(text: string): Machine {
   return { name, host };
 }
 
+/** Parses a further host for the certificates. @throws CommandError */
+export function parseName(text: string): string {
+  const host = hostOf(text);
+  if (host !== undefined) return host;
+  throw usage(
+    `--name is ${shown(text)}; allowed: a host name or an IP address, without a port or a wildcard`,
+  );
+}
+
+/** The value of MEMBERS in etcd.env, and of etcd's --initial-cluster: NAME=URL,NAME=URL. */
+export function membersText(members: readonly Machine[]): string {
+  return members.map((one) => `${one.name}=${urlOf(one, 'etcdPeers')}`).join(',');
+}
+
+/** Returns no members unless the text has the form that `membersText` writes. */
+export function parseMembers(text: string): Machine[] {
+  const members = [...text.matchAll(/([^,=]+)=https:\/\/([^,]+):\d+/g)].map(([, name, host]) => ({
+    name,
+    host,
+  }));
+  return membersText(members) === text ? members : [];
+}
+
 function hostOf(text: string): string | undefined {
   const isIPv6 = isIP(withoutBrackets(text)) === 6;
   const host = URL.parse(`https://${isIPv6 ? `[${withoutBrackets(text)}]` : text}`)?.hostname;
@@ -52,11 +75,12 @@ function hostOf(text: string): string | undefined {
 }
 
 /** @throws CommandError if these machines can't form a cluster */
-export function checkMachines(machines: readonly Machine[]): void {
-  if (!COUNTS.includes(machines.length))
+export function checkMachines(members: readonly Machine[], added: readonly Machine[]): void {
+  if (!COUNTS.includes(members.length))
     throw usage(
-      `a cluster has one, three or five machines, not ${machines.length}, because etcd needs a majority`,
+      `a cluster begins with one, three or five machines, not ${members.length}, because etcd needs a majority. holdfast cluster add adds further ones`,
     );
+  const machines = [...members, ...added];
   for (const field of ['name', 'host'] as const) {
     const twice = machines.find((one, i) => machines.findIndex((other) => other[field] === one[field]) !== i);
     if (twice !== undefined) throw usage(`two machines have the ${field} ${twice[field]}`);

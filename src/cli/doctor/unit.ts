@@ -34,7 +34,7 @@ const SHIPPED: Unit = {
 };
 
 /** A single-quoted, double-quoted or bare value. Quotes and backslashes can continue it on the next line. */
-const ASSIGNMENT = /^[ \t]*(\w+)[ \t]*=[ \t]*(?:'([^']*)'|"((?:\\.|[^"\\])*)"|((?:\\.|[^\n\\])*))/gms;
+export const ASSIGNMENT = /^[ \t]*(\w+)[ \t]*=[ \t]*(?:'([^']*)'|"((?:\\.|[^"\\])*)"|((?:\\.|[^\n\\])*))/gms;
 
 /** Returns undefined if this machine has no such service. */
 export async function findUnit(): Promise<Unit | undefined> {

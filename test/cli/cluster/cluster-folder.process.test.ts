@@ -1,4 +1,4 @@
-/** `holdfast cluster create` and `renew`. test/e2e/network installs their folders. */
+/** `holdfast cluster create`, `add` and `renew`. test/e2e/network installs their folders. */
 import { X509Certificate } from 'node:crypto';
 import { globSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -6,9 +6,9 @@ import { parseEnv } from 'node:util';
 import * as fc from 'fast-check';
 import { expect, it, onTestFinished } from 'vitest';
 import { spawnHoldfast } from '../../../harness/servers/holdfast.ts';
-import { createCluster, renewCluster } from '../../../src/cli/cluster/cluster-folder.ts';
-import { readMachineFolder } from '../../../src/cli/cluster/machine-folder.ts';
-import { parseMachine } from '../../../src/cli/cluster/machines.ts';
+import { addMachine, createCluster, renewCluster } from '../../../src/cli/cluster/cluster-folder.ts';
+import { readAllFiles, readMachineFolder } from '../../../src/cli/cluster/machine-folder.ts';
+import { membersText, parseMachine } from '../../../src/cli/cluster/machines.ts';
 import { useFolder } from '../../folder.ts';
 import { holdfast } from '../command.ts';
 
@@ -19,7 +19,7 @@ let count = 0;
 
 async function create(machines = THREE, now = Date.now()): Promise<string> {
   const out = join(folder, `my cluster ${count++}`);
-  await createCluster(machines, out, now);
+  await createCluster(machines, { out }, now);
   return out;
 }
 
@@ -96,12 +96,12 @@ it.each<readonly [string, RegExp]>([
   ['m1=localhost m2=b m3=c', /can't reach m1/],
 ])('rejects %j, and writes nothing', async (machines, message) => {
   const out = join(folder, 'rejected');
-  await expect(createCluster(machines.split(' '), out, Date.now())).rejects.toThrow(message);
+  await expect(createCluster(machines.split(' '), { out }, Date.now())).rejects.toThrow(message);
   expect(statSync(out, { throwIfNoEntry: false })).toBeUndefined();
 });
 
 it('rejects an empty --out, as from an unset variable', () =>
-  expect(createCluster(THREE, '', Date.now())).rejects.toThrow('--out is empty'));
+  expect(createCluster(THREE, { out: '' }, Date.now())).rejects.toThrow('--out is empty'));
 
 it('uses an empty folder, but never overwrites', async () => {
   mkdirSync(join(folder, 'prod'));
@@ -118,7 +118,7 @@ it('renews expired certificates, and changes nothing else', async () => {
   writeFileSync(join(out, 'm1/holdfast.env'), 'HOLDFAST_WORKERS=2\n', { flag: 'a' });
   const before = filesIn(out);
   rmSync(join(out, 'm2'), { recursive: true });
-  await renewCluster(out, undefined, Date.now());
+  await renewCluster(out, {}, Date.now());
   expect(changedFiles(before, filesIn(out))).toEqual([
     ...['m1/etcd.pem', 'm1/server.pem'],
     ...['m2/etcd.pem', 'm2/keys.yaml', 'm2/server.pem'],
@@ -129,22 +129,122 @@ it('renews expired certificates, and changes nothing else', async () => {
 
 it('writes a replacement without the first API keys, and remembers it', async () => {
   const out = await create(['m1=10.0.0.1', 'm2=10.0.0.11', 'm3=110.0.0.1']);
-  await renewCluster(out, 'm1=new.example', Date.now());
-  await renewCluster(out, undefined, Date.now());
+  await renewCluster(out, { machine: 'm1=new.example' }, Date.now());
+  await renewCluster(out, {}, Date.now());
   const files = filesIn(out);
   expect(files['m1/keys.yaml']).toBeUndefined();
   expect(files['m1/etcd.env']).toContain('ETCD_INITIAL_CLUSTER_STATE=existing');
   expect(Object.keys(files).filter((name) => /[^1]10\.0\.0\.1\b/.test(files[name]))).toEqual([]);
   for (const name of ['m1', 'm2'])
-    expect(readMachineFolder(join(out, name), Date.now()).members).toBe(
+    expect(membersText(readMachineFolder(join(out, name), Date.now()).members)).toBe(
       'm1=https://new.example:2380,m2=https://10.0.0.11:2380,m3=https://110.0.0.1:2380',
     );
+});
+
+it("changes only the replaced machine's address, and keeps the operator's lines", async () => {
+  const out = await create();
+  const notes = '# 10.0.0.3 is in the other rack: https://10.0.0.3:2379\n';
+  const shards = (third: string): string =>
+    `${notes}shards:\n  - name: s0   # ours\n    engine: etcd\n    endpoints: [ 'https://10.0.0.1:2379', ${third} ]\n` +
+    "  - { name: s1, engine: etcd, endpoints: ['https://10.0.0.3:23790'] }\n";
+  writeFileSync(join(out, 'm1/shards.yaml'), shards("'https://10.0.0.3:2379'"));
+  for (const file of ['m1/etcd.env', 'm3/etcd.env', 'm3/holdfast.env', 'admin.env'])
+    writeFileSync(join(out, file), `${notes}OWN="a b"`, { flag: 'a' });
+  const before = filesIn(out);
+  await renewCluster(out, { machine: 'm3=fd00::3' }, Date.now());
+  const files = filesIn(out);
+  expect(files['m1/shards.yaml']).toBe(shards('"https://[fd00::3]:2379"'));
+  expect(files['m1/etcd.env']).toBe(before['m1/etcd.env'].replace('10.0.0.3:2380', '[fd00::3]:2380'));
+  expect(files['admin.env']).toBe(before['admin.env'].replace('10.0.0.3:7420', '[fd00::3]:7420'));
+  for (const file of ['m3/etcd.env', 'm3/holdfast.env']) {
+    expect(files[file]).toContain(`${notes}OWN="a b"\n`);
+    expect(files[file].replace(notes, '')).not.toContain('10.0.0.3');
+  }
+  expect(readMachineFolder(join(out, 'm3'), Date.now())).toMatchObject({
+    isReplacement: true,
+    generation: 1,
+  });
+});
+
+it('adds a machine that only joins, and changes no other', async () => {
+  const out = await create();
+  const before = filesIn(out);
+  expect(await addMachine(out, 'm4=10.0.0.4', Date.now())).toContain('HOLDFAST_EXPECT_OWNERS=4');
+  const files = filesIn(out);
+  const others = changedFiles(before, files).filter((name) => !name.startsWith('m4/'));
+  expect(others).toEqual(['admin.env', 'authority/cluster.json']);
+  expect(parseEnv(files['m1/holdfast.env']).HOLDFAST_EXPECT_OWNERS).toBe('3');
+  expect(parseEnv(files['m4/holdfast.env'])).toMatchObject({
+    HOLDFAST_JOIN_ONLY: 'on',
+    HOLDFAST_EXPECT_OWNERS: '4',
+  });
+  expect(parseEnv(files['admin.env']).HOLDFAST_URL).toMatch(/,https:\/\/10\.0\.0\.4:7420$/);
+  const added = () => readMachineFolder(join(out, 'm4'), Date.now());
+  expect(added().isMember).toBe(false);
+  expect(() => readAllFiles(added())).toThrow('lacks the current API keys');
+  await expect(addMachine(out, 'm4=10.0.0.5', Date.now())).rejects.toThrow('two machines have the name m4');
+  await expect(addMachine(out, 'm5=10.0.0.1', Date.now())).rejects.toThrow('two machines have the host');
+  expect(await renewCluster(out, { machine: 'm4=10.0.0.5' }, Date.now())).not.toContain('etcdctl');
+  await renewCluster(out, { machine: 'm1=10.0.0.4' }, Date.now());
+  expect(added()).toMatchObject({
+    host: '10.0.0.5',
+    isMember: false,
+    members: [{ host: '10.0.0.4' }, {}, {}],
+  });
+});
+
+it('gives a record without the newer fields the shared name, further names and machines', async () => {
+  const out = await create();
+  const record = JSON.parse(filesIn(out)['authority/cluster.json']);
+  const fields = [
+    'machines',
+    'name',
+    'host',
+    'isReplacement',
+    'clusterKey',
+    'authorities',
+    'server',
+    'etcd',
+    'cert',
+    'key',
+  ];
+  writeFileSync(join(out, 'authority/cluster.json'), JSON.stringify(record, fields));
+  const renew = (...words: string[]) => holdfast(['cluster', 'renew', out, ...words], folder);
+  expect(await renew('--name', '*.example')).toMatchObject({ code: 64 });
+  expect(await renew('--name', 'Locks.example', '--name', '10.0.9.9')).toMatchObject({ code: 0 });
+  await addMachine(out, 'm4=four.example', Date.now());
+  await renewCluster(out, { names: ['new.example'] }, Date.now());
+  const namesOf = (file: string) => new X509Certificate(filesIn(out)[file]).subjectAltName;
+  const shared = 'DNS:holdfast, DNS:locks.example, IP Address:10.0.9.9, DNS:new.example';
+  expect(namesOf('m1/server.pem')).toBe(`IP Address:10.0.0.1, ${shared}`);
+  expect(namesOf('m4/server.pem')).toBe(`DNS:four.example, ${shared}`);
+  expect(namesOf('m1/etcd.pem')).toBe('IP Address:10.0.0.1');
+});
+
+it.each([
+  [1, undefined],
+  [400, /ca\.crt is valid only from/],
+])(
+  'renews what a clock that was %i days ahead has created, unless its authority is not valid yet',
+  async (days, error) => {
+    const out = await create(THREE, Date.now() + days * DAY_MS);
+    await renewCluster(out, {}, Date.now());
+    const read = () => readMachineFolder(join(out, 'm1'), Date.now());
+    if (error === undefined) expect(read().etcdCa.validFromDate.getTime()).toBeLessThan(Date.now());
+    else expect(read).toThrow(error);
+  },
+);
+
+it('rejects a copy that has landed inside an older one', async () => {
+  const out = await create();
+  mkdirSync(join(out, 'm1/m1'));
+  expect(() => readMachineFolder(join(out, 'm1'), Date.now())).toThrow('m1/m1 is not a file');
 });
 
 it('rejects a renewal that it cannot make', async () => {
   const out = await create();
   const before = filesIn(out);
-  const renew = (path: string, machine?: string) => renewCluster(path, machine, Date.now());
+  const renew = (path: string, machine?: string) => renewCluster(path, { machine }, Date.now());
   await expect(renew(out, 'm4=10.0.0.4')).rejects.toThrow('allowed: m1, m2, m3');
   await expect(renew(out, 'm3=10.0.0.2')).rejects.toThrow('two machines have the host');
   await expect(renew(join(out, 'm1'))).rejects.toThrow('cluster.json is missing');

@@ -24,7 +24,7 @@ const CONFIGURE = `exec 2>/dev/null
     -CA ca.crt -CAkey ca.key -addext basicConstraints=CA:FALSE -addext subjectAltName=IP:127.0.0.1
   for name in m1 m2 m3; do
     mkdir $name
-    printf '%s\\n' NAME=$name {ADDRESS,M1,M2,M3}=127.0.0.1 SCHEME=https \\
+    printf '%s\\n' NAME=$name {ADDRESS,M1,M2,M3}=127.0.0.1 SCHEME=https ETCD_LISTEN_METRICS_URLS= \\
       ETCD_{,PEER_}{CLIENT_CERT_AUTH=true,TRUSTED_CA_FILE=$PWD/ca.crt,CERT_FILE=$PWD/tls.crt,KEY_FILE=$PWD/tls.key} \\
       > $name/etcd.env
   done

@@ -15,9 +15,11 @@ const BEFORE_ANY_CHANGE: [Step, number, RegExp][] = [
   ['unknown name', 69, /can't resolve unknown\.invalid/],
   ['incomplete copy', 66, /copy lacks cluster-key/],
   ['mixed copy', 65, /etcd\.pem was not signed by the authority/],
-  ['edited address', 65, /is for IP Address:10\.0\.0\.1, not for 10\.0\.0\.9/],
+  ['edited address', 65, /is for IP Address:10\.0\.0\.1, DNS:holdfast, not for 10\.0\.0\.9/],
   ['no keys', 66, /lacks the current API keys/],
+  ['exported setting', 65, /etcd\.env: systemd would misread line \d+/],
   ["Debian's etcd", 69, /port 2379 is in use.*disable --now etcd/],
+  ['port of the metrics', 69, /port 2381 is in use/],
   ['old data', 69, /holdfast-etcd has the data of an earlier installation/],
   ['made by hand', 65, /has holdfast\.env of an installation that holdfast cluster did not make/],
 ];
@@ -35,15 +37,22 @@ test.skipIf(sandboxMissing)(
     expect(steps.interrupted).toMatchObject(ended(69, /run this command again: no bus/));
     expect(steps['other cluster meanwhile']).toEqual({ ...steps.interrupted, ...ended(65, /unfinished/) });
 
+    expect(steps['wrong setting']).toMatchObject(ended(69, /holdfast\.service does not stay up/));
+
     const { resumed, renewed } = steps;
     expect(resumed).toMatchObject(
       ended(0, /^Installed m1.*expire on 20\d\d-.*other users may be able to read it/s),
     );
-    expect(resumed.systemctl).toBe(
-      'enable --now /opt/holdfast/deploy/systemd/holdfast-etcd.service /opt/holdfast/deploy/systemd/holdfast.service\n',
-    );
+    expect(resumed.systemctl).toMatch(/^(enable --now \S+holdfast-etcd\.service \S+holdfast\.service\n)+$/);
+    expect(resumed.files['holdfast.env'].text).toMatch(/^(HOLDFAST_\w+=[\w./:-]+\n)+$/);
     const [, uid] = /^holdfast:.:(\d+)/m.exec(resumed.users)!;
-    expect(Object.values(resumed.files).map(({ access }) => access)).toEqual(Array(9).fill(`${uid} 600`));
+    const { 'etcd-joined': joined, ...copied } = resumed.files;
+    expect(joined).toBeDefined();
+    expect(Object.values(copied).map(({ access }) => access)).toEqual(Array(9).fill(`${uid} 600`));
+    expect(steps['same certificates']).toEqual({
+      ...resumed,
+      ...ended(0, /^m1 already has these certificates/),
+    });
     expect(steps['other cluster']).toEqual({ ...resumed, ...ended(65, /belongs to another cluster/) });
     expect(steps['other machine']).toEqual({ ...resumed, ...ended(65, /this machine is m1 at 10\.0\.0\.1/) });
 
@@ -59,17 +68,25 @@ test.skipIf(sandboxMissing)(
       'server.pem': newPem('server.pem'),
       'etcd.pem': newPem('etcd.pem'),
     });
-    expect(renewed.systemctl.replace(resumed.systemctl, '')).toMatch(/^(is-active .*\n)+$/);
+    expect(renewed).toMatchObject({
+      ...ended(0, /^Replaced the certificates/),
+      systemctl: resumed.systemctl,
+    });
+    expect(steps['older copy']).toEqual({ ...renewed, ...ended(65, /copy is older than the files/) });
     expect(steps.stopped).toMatchObject(ended(0, /holdfast\.service is not running/));
   },
 );
 
 test.skipIf(sandboxMissing)(
-  'etcd admits only its members, and a renewal under load causes no error',
+  'etcd admits only its members, shows its metrics, and a renewal under load causes no error',
   async () => {
-    const { processes, admitted, unchanged, load } = await runCase<Report<'renewal'>>('renewal', 'leader');
+    const { processes, admitted, metricsPort, unchanged, load } = await runCase<Report<'renewal'>>(
+      'renewal',
+      'leader',
+    );
     expect(processes).toEqual(['10.0.0.1:7420', '10.0.0.2:7420', '10.0.0.3:7420']);
     expect(admitted).toEqual(['2379 member', '2380 member']);
+    expect(metricsPort).toEqual({ hasLeader: true, keysStatus: 404 });
     expect(unchanged).toEqual([]);
     expect(load.errors).toEqual([]);
     expect(load.calls).toBeGreaterThan(3);

@@ -98,7 +98,7 @@ async function expectUwsOn(node: string): Promise<void> {
 function startCopy(name: string, unit: string, program = '/opt/holdfast'): Promise<string> {
   return guest.run(`chown -R holdfast /etc/${name}-holdfast
     sed -i s,/etc/holdfast,/etc/${name}-holdfast, /etc/${name}-holdfast/*.env
-    sed -E 's,(/etc/|/var/lib/|StateDirectory=|Before=|SyslogIdentifier=)holdfast,\\1${name}-holdfast,' \\
+    sed -E 's,(/etc/|/var/lib/|StateDirectory=|Before=|SyslogIdentifier=)holdfast,\\1${name}-holdfast,g' \\
       ${program}/deploy/systemd/${unit}.service > /etc/systemd/system/${name}-${unit}.service
     systemctl enable --now ${name}-${unit}`);
 }
@@ -173,6 +173,7 @@ describe('three machines', () => {
     expect(await guest.run(USE)).toContain('it is mine');
     connectWithTls(await guest.run('cat prod/ca.crt'), keyIn(await guest.run('cat prod/admin.env')));
     await expectUwsOn('/opt/holdfast/libexec/node');
+    expect(await guest.run(`curl -sS http://${M1}:2381/metrics`)).toContain('etcd_server_has_leader 1');
     expect(await guest.run('sudo holdfast doctor')).toMatch(/^ok +etcd\.data.*\b[\da-f]{16}\b/m);
   });
 
@@ -213,7 +214,7 @@ describe('three machines', () => {
       systemctl disable --now m2-holdfast`);
     await expect(guest.run(INSTALL)).rejects.toThrow('already has a member m1');
 
-    const toM1 = { m3: 'm1', '10.0.0.4': M1 };
+    const toM1 = { m3: 'm1', '10.0.0.5': M1 };
     await guest.run(filledIn(RENEW_ONE, toM1));
     const onM2 = filledIn(CHANGE_MEMBERS, { ...toM1, '/etc/holdfast': '/etc/m2-holdfast' });
     const [environment, commands] = splitAt(onM2, 'etcdctl');
@@ -275,7 +276,9 @@ describe('three machines with the files of 0.13.0', () => {
       () => guest.run(`${environment}\netcdctl member list | grep m3 | cut -d, -f1`),
       SLOWLY,
     );
-    await guest.run('systemctl stop m3-holdfast-etcd; rm -r /var/lib/m3-holdfast-etcd');
+    await guest.run(
+      'systemctl stop m3-holdfast-etcd; rm -r /var/lib/m3-holdfast-etcd /etc/m3-holdfast/etcd-joined',
+    );
     const [commands] = commandsOf('etcd', 'Replacing a member');
     await changeMembers(environment, filledIn(commands, { e4e70136ef84cb82: id, '10.0.0.4': M3 }));
     await guest.run('grep ^ETCD_ printed >> /etc/m3-holdfast/etcd.env; systemctl start m3-holdfast-etcd');
