@@ -65,6 +65,7 @@ func New(url string, options ...Option) (*Client, error) {
 	c.conn = &connection{settings: s, listener: c, open: map[uint64]*call{}, lastID: ping.ID, lockTimeLeft: Forever}
 	c.conn.cluster = newCluster(s, c.conn.leaveOlderCopy)
 	c.conn.agenda.moving, c.conn.agenda.unconfirmed = map[*call]bool{}, map[*call]bool{}
+	c.conn.early = earlyReleases{open: map[*call]*Lock{}, unconfirmed: map[*call]time.Time{}}
 	c.conn.leftAt = map[string]time.Time{}
 	c.conn.ctx, c.conn.stop = context.WithCancel(context.Background())
 	return c, nil

@@ -32,7 +32,8 @@ func LeaveLocks() CloseOption {
 // Close fails open calls with [ErrClosed], and cancels the contexts of all locks and sessions. A lock is
 // in use if its holder has ever called Context, Err or Remaining, or if it was granted after Close was
 // called. Close waits up to 2 s for such holders to release. It then releases the locks that are not in
-// use, and returns within about half a second.
+// use, and returns within about half a second. An earlier release that is not on disk yet gets the rest of
+// its timeout.
 //
 // All that begins when the last running firing of [Client.Once] has ended. Until then, Close only ends
 // elections, leaderships and other calls of Once. If the 2 s end first, it returns, and the client finishes

@@ -23,11 +23,13 @@ type call struct {
 	done        func(*message, *Error)
 	queued      func() // if set, it is told that the wait is in the service's queue
 	isPipelined bool   // it is not retried if it is throttled, because its group slows down instead
+	isEarly     bool   // a release that asks for an interim response, until it has had one
 
 	// A parked call times out and closes like any other, but is not sent. At resendAt, wake is called instead.
 	isParked bool
 	wake     func()
 
+	firstID     uint64 // of the first copy, which orders the calls
 	sentAt      time.Time
 	firstSentAt time.Time
 	// If it was sent more than once, an earlier copy may have taken effect.
@@ -77,6 +79,7 @@ type connection struct {
 	mu      sync.Mutex
 	open    map[uint64]*call
 	agenda  agenda
+	early   earlyReleases
 	lastID  uint64
 	unread  int      // acquires and reads that the server may not have read yet
 	backlog []uint64 // the ids of those that wait to be sent
@@ -186,7 +189,7 @@ func (c *connection) send(k *call) {
 	if k.sends++; k.sends == 1 {
 		k.firstSentAt = k.sentAt
 	}
-	k.WaitMs = 0
+	k.WaitMs, k.Early = 0, k.isEarly && c.link.hasEarlyRelease
 	if k.waitUntil.After(k.sentAt) {
 		wait := min(k.waitUntil.Sub(k.sentAt), waitMax)
 		k.WaitMs = (wait + time.Millisecond - 1).Milliseconds()
@@ -201,6 +204,7 @@ func (c *connection) register(k *call) {
 	c.forget(k)
 	c.lastID++
 	k.ID, k.resendAt, k.isParked = c.lastID, time.Time{}, false
+	k.firstID = cmp.Or(k.firstID, k.ID)
 	c.open[k.ID] = k
 	c.agenda.add(k)
 }
@@ -220,6 +224,7 @@ func (c *connection) finish(k *call, response *message, err *Error) {
 		err = unknownOutcome(err)
 	}
 	if c.forget(k) {
+		c.early.ended(k, c.lastID)
 		k.done(response, err)
 	}
 }
@@ -295,8 +300,10 @@ func (c *connection) responded(k *call, m *message) {
 	if m.Code == "" && c.cancelDial == nil {
 		c.tries = 0
 	}
-	// A wait is in the queue, or a watch is in place. A later watch of the name may have replaced it.
-	if m.Event != "" || (k.Op == "watch" && (m.Code == "" || m.Code == "cancelled")) {
+	if k.isEarly && m.Event == "released" {
+		c.returnEarly(k)
+	} else if m.Event != "" || (k.Op == "watch" && (m.Code == "" || m.Code == "cancelled")) {
+		// A wait is in the queue, or a watch is in place. A later watch of the name may have replaced it.
 		k.retries, k.rejection = 0, nil
 		c.agenda.update(k)
 		if k.queued != nil {
@@ -304,6 +311,8 @@ func (c *connection) responded(k *call, m *message) {
 		}
 	} else if k.Op == "force" && m.Code == "outcome_unknown" {
 		c.finish(k, nil, unknownOutcome(errorOf(m)))
+	} else if c.early.isDoubtful(k, m) {
+		c.askAgain(k)
 	} else if m.Code == "" || !c.retry(k, m) {
 		c.finish(k, m, nil)
 	}
@@ -639,10 +648,12 @@ func (c *connection) poll(interval time.Duration, isDone func() bool) {
 	}
 }
 
-// flush waits until the releases have their responses, or for a short time.
+// flush waits until the releases have their responses, or for a short time. Early ones get longer.
 func (c *connection) flush() {
 	giveUpAt := time.Now().Add(finishTime)
-	c.poll(time.Millisecond, func() bool { return len(c.open) == 0 || time.Now().After(giveUpAt) })
+	c.poll(time.Millisecond, func() bool {
+		return len(c.open) == 0 || (time.Now().After(giveUpAt) && !c.early.areAwaited())
+	})
 }
 
 // close flushes, and then waits for all goroutines. It locks the mutex itself.

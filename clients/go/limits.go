@@ -127,6 +127,8 @@ const (
 	// releaseRetry is how long the release of a granted claim is retried. Its TTL is no bound, because a
 	// failover restarts it.
 	releaseRetry = 24 * time.Hour
+	// earlyReleasesMax bounds the open early releases of a client. Further ones wait for their commit.
+	earlyReleasesMax = 1024
 	// finishTime is how long Close, or a Release whose context has ended, waits for releases.
 	finishTime = 500 * time.Millisecond
 	// gracePoll is how often Close checks whether the holders have released.

@@ -24,6 +24,8 @@ type link struct {
 	openedAt time.Time
 	region   string
 	load     int // the server's other sockets
+
+	hasEarlyRelease bool
 	// close makes read and write return, and does not block.
 	close context.CancelFunc
 
@@ -63,7 +65,7 @@ func (l *link) greet(ctx context.Context) *Error {
 		return tooOld(l.url)
 	}
 	l.clusterReport, l.openedAt = clusterReport{messages[0].Cluster, messages[0].Storage == embedded, messages[0].Restore}, time.Now()
-	l.region, l.load = messages[0].Region, messages[0].Load
+	l.region, l.load, l.hasEarlyRelease = messages[0].Region, messages[0].Load, messages[0].EarlyRelease
 	return nil
 }
 

@@ -112,7 +112,8 @@ func (l *Lock) err() error {
 // does nothing.
 //
 // It also works with a context that has ended: it then waits for half a second at most. A release that
-// gets no response goes on in the background.
+// gets no response goes on in the background. It usually returns before the release is on disk, so call
+// [Client.Close] before the process exits.
 func (l *Lock) Release(ctx context.Context) error {
 	defer l.reportEnd()
 	return awaitRelease(ctx, l.beginRelease(0))
@@ -228,6 +229,9 @@ func (l *Lock) beginRelease(keep time.Duration) <-chan *Error {
 			err = lostError(l.name, l.ended, nil)
 		}
 		result <- err
+	}
+	if k.Op == "release" && !l.isFiring {
+		conn.markEarly(k, l)
 	}
 	conn.submit(k, 0)
 	return result

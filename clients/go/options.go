@@ -163,6 +163,8 @@ type settings struct {
 	continueAfter time.Duration
 	lookUp        func(context.Context, string) ([]net.IPAddr, error)
 
+	waitsForCommits bool // no release is early
+
 	hasObserverPanicked atomic.Bool
 
 	// Of the last successful handshake. The header is dropped when a server rejects a token.
@@ -254,6 +256,15 @@ func WithTLSConfig(config *tls.Config) Option {
 			// A WebSocket needs HTTP/1.1.
 			s.tls.NextProtos = nil
 		}
+		return nil
+	}
+}
+
+// WithoutEarlyRelease makes [Lock.Release] return only once the release is on disk. By default it returns
+// when the service has decided it, and [Client.Close] waits for the rest.
+func WithoutEarlyRelease() Option {
+	return func(s *settings) error {
+		s.waitsForCommits = true
 		return nil
 	}
 }

@@ -38,6 +38,7 @@ type request struct {
 
 	// The booleans share one word, which keeps a call in a smaller size class.
 	SentOnce bool `json:"sentOnce,omitempty"`
+	Early    bool `json:"early,omitempty"`
 	Standby  bool `json:"standby,omitempty"`
 	hasOwner bool // the caller has set Owner, even if to ""
 }
@@ -71,6 +72,8 @@ type message struct {
 	Region  string  `json:"region"`
 	Load    int     `json:"load"`
 	Below   int     `json:"below"`
+
+	EarlyRelease bool `json:"earlyRelease"`
 
 	LockToken    string   `json:"lockToken"`
 	FencingToken uint64   `json:"fencingToken"`

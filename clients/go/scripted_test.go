@@ -31,6 +31,7 @@ type service struct {
 	// What a ping's response names.
 	cluster, storage string
 	restore          uint64
+	hasEarlyRelease  bool
 
 	manual   []string
 	requests map[string]chan received
@@ -73,7 +74,7 @@ func (s *service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			r := received{one, socket}
 			s.requests[r.Op] <- r
 			if !slices.Contains(s.manual, r.Op) {
-				r.grant(fields{"cluster": s.cluster, "storage": s.storage, "restore": s.restore})
+				r.grant(fields{"cluster": s.cluster, "storage": s.storage, "restore": s.restore, "earlyRelease": s.hasEarlyRelease})
 			}
 		}
 	}

@@ -54,6 +54,7 @@ export interface ClientOptions {
   /** Node ignores it, and reads `NODE_EXTRA_CA_CERTS` at its start. */
   readonly caFile?: string;
   readonly timeoutMs?: number;
+  readonly earlyRelease?: boolean;
   /** These two are only for TypeScript. */
   readonly transport?: 'http' | undefined;
   readonly routing?: string | undefined;

@@ -92,6 +92,7 @@ describe("the README's example stays on the fast path", () => {
       func example(ctx context.Context, client *holdfast.Client) error {${await example('go')}return nil }
       func main() {
         client, _ := holdfast.New("${server.url}", holdfast.WithAPIKey("${key}"))
+        defer client.Close()
         if err := example(context.Background(), client); err != nil { panic(err) }
       }`;
     await writeFile(file, program);

@@ -15,6 +15,7 @@ export interface TappedRequest {
   readonly owner?: string;
   readonly ttlMs?: number;
   readonly sentOnce?: boolean;
+  readonly early?: boolean;
   readonly standby?: boolean;
   /** Only in the binary protocol. */
   readonly bytes?: Buffer;
@@ -38,6 +39,8 @@ const OPTIONAL = 2;
 const EXTENSION = 128;
 const SENT_ONCE = 16;
 const STANDBY = 64;
+const EARLY = 128;
+const INTERIM_STATUS = 108;
 
 export class Tap {
   readonly requests: TappedRequest[] = [];
@@ -62,6 +65,8 @@ export class Tap {
   /** Each side sees the other one close. */
   passesCloses = false;
   dropsResponses = false;
+  /** Acts as if the slot owner failed before each release's commit: an early one gets only its interim response. */
+  losesReleases = false;
   isDown = false;
   handshakes = 0;
   openLinks = 0;
@@ -69,6 +74,7 @@ export class Tap {
   readonly used: WebSocket[] = [];
   private readonly server = createServer();
   private readonly sockets: WebSocket[] = [];
+  private readonly lostReleases: (() => void)[] = [];
   private readonly broken = new Set<WebSocket>();
   private gate: { matches(request: TappedRequest): boolean; deliveries: (() => void)[] } | undefined;
   private trap: { matches(request: TappedRequest): boolean; caught(deliver: () => void): void } | undefined;
@@ -106,6 +112,12 @@ export class Tap {
       this.gate = undefined;
       for (const deliver of deliveries) deliver();
     };
+  }
+
+  /** Ends `losesReleases`, and responds to the lost ones as a server does after the failure of their slot owner. */
+  failLostReleases(): void {
+    this.losesReleases = false;
+    for (const fail of this.lostReleases.splice(0)) fail();
   }
 
   /** The different names or owners of the acquires so far. */
@@ -148,6 +160,12 @@ export class Tap {
     });
   }
 
+  private lose({ id, early }: TappedRequest, near: WebSocket, binary: boolean): void {
+    if (early)
+      near.send(binary ? binaryResponse(id, INTERIM_STATUS, 0) : JSON.stringify({ event: 'released', id }));
+    this.lostReleases.push(() => near.send(rejectionOf('outcome_unknown', id, binary), { binary }));
+  }
+
   private join(near: WebSocket, far: WebSocket): void {
     this.sockets.push(near);
     this.openLinks++;
@@ -181,6 +199,8 @@ export class Tap {
         this.callsToHold--;
         return;
       }
+      if (this.losesReleases)
+        return requests.forEach((one) => (one.op === 'release' ? this.lose(one, near, binary) : pass(one)));
       if (this.unknownOp !== undefined)
         return requests.forEach((one) => pass(one.op === this.unknownOp ? { ...one, op: 'unknown' } : one));
       const admitted: unknown[] = this.rejection === 'overloaded' ? ['ping', 'renew', 'release'] : ['ping'];
@@ -228,11 +248,15 @@ function greetingOf({ load, region }: Process, pong: Buffer, isBinary: boolean):
 function rejectionOf(code: ErrorCode, id: number, isBinary: boolean): Buffer {
   const { status, wire } = CODES[code];
   if (!isBinary) return Buffer.from(JSON.stringify({ id, status, code, retryable: true }));
+  return binaryResponse(id, status, wire);
+}
+
+function binaryResponse(id: number, status: number, code: number): Buffer {
   const frame = Buffer.alloc(12);
   frame.writeUInt32LE(frame.length, 0);
   frame.writeUInt32LE(id, 4);
   frame.writeUInt16LE(status, 8);
-  frame[10] = wire;
+  frame[10] = code;
   return frame;
 }
 
@@ -248,6 +272,7 @@ function decode(frame: Buffer): TappedRequest[] {
       op,
       ttlMs,
       ...(op === 'acquire' && { ...labelsOf(bytes), standby: (frame[at + 3] & STANDBY) !== 0 }),
+      early: op === 'release' && (frame[at + 3] & EARLY) !== 0,
       sentOnce: (frame[at + 3] & SENT_ONCE) !== 0,
     });
   }

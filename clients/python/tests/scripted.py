@@ -53,6 +53,7 @@ class Service:
         self.storage = "etcd"
         self.restore = 0
         self.load = 0
+        self.early_release = False
         self.manual: set[str] = set()
         self.on_handshake: Callable[[ServerConnection, Handshake], Response | None] = lambda *_: None
         self.sockets: set[ServerConnection] = set()
@@ -104,6 +105,7 @@ class Service:
                             storage=self.storage,
                             restore=self.restore,
                             load=self.load,
+                            earlyRelease=self.early_release,
                         )
         self.sockets.discard(socket)
 

@@ -43,7 +43,7 @@ async function misroute(client) {
 }
 
 const OPS = {
-  async open(_, { id, urls, clusterId, apiKey, tokenFile, timeoutMs, transport, routing }) {
+  async open(_, { id, urls, clusterId, apiKey, tokenFile, timeoutMs, earlyRelease, transport, routing }) {
     const token = tokenFile && (() => readFile(tokenFile, 'utf8'));
     objects.set(
       id,
@@ -52,6 +52,7 @@ const OPS = {
         clusterId,
         apiKey: token ?? apiKey,
         timeoutMs,
+        earlyRelease,
         transport: transport && http,
         routing,
       }),

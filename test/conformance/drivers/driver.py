@@ -54,8 +54,8 @@ def open_client(command: Command) -> object:
     key = Path(command["tokenFile"]).read_text if "tokenFile" in command else command.get("apiKey")
     kind = holdfast.AsyncHoldfast if IS_ASYNC else holdfast.Holdfast
     timeout = command["timeoutMs"] / 1000
-    cluster_id, ca_file = command.get("clusterId"), command.get("caFile")
-    return kind(command["urls"], cluster_id=cluster_id, api_key=key, ca_file=ca_file, timeout=timeout)
+    options = options_of(command, cluster_id="clusterId", ca_file="caFile", early_release="earlyRelease")
+    return kind(command["urls"], api_key=key, timeout=timeout, **options)
 
 
 def lock_options_of(command: Command) -> Command:

@@ -181,6 +181,7 @@ class BaseClient(Acquirer):
         owner: str | None = None,
         ttl: Seconds = limits.TTL,
         timeout: Seconds = limits.TIMEOUT,
+        early_release: bool = True,
     ) -> None:
         """Creates a client. It connects at its first call, and reconnects by itself.
 
@@ -192,11 +193,14 @@ class BaseClient(Acquirer):
         owner, ttl: the defaults of this client's locks. Without an owner, they get HOLDFAST_OWNER or name
             this process, as in "orders@web-2:4711". An empty one turns that off.
         timeout: how long a call may take beyond its `wait`.
+        early_release: if False, a release returns only once it is on disk.
         """
         urls = urls_of(url)
         timeout = seconds_of("timeout", timeout, limits.TIMEOUT_MIN, limits.TIMEOUT_MAX)
         key, tls = Key(api_key), _tls_of(urls, ca_file, ssl_context)
-        self._settings = Settings(urls, key, tls, timeout, cluster_id_of(cluster_id))
+        self._settings = Settings(
+            urls, key, tls, timeout, cluster_id_of(cluster_id), boolean_of("early_release", early_release)
+        )
         self._defaults = _defaults_of({}, seconds_of("ttl", ttl, limits.TTL_MIN, limits.TTL_MAX), owner)
         # An invalid variable fails here, and not at the first call.
         environment_owner()
@@ -215,15 +219,13 @@ class BaseClient(Acquirer):
         if self._has_own_tls:
             raise TypeError("A client with an ssl_context can't be pickled: create one in each process")
         settings = self._settings
-        return vars(self) | {
-            "_cores": None,
-            "_settings": (settings.urls, settings.key.given, settings.timeout, settings.cluster_id),
-        }
+        plain = settings.timeout, settings.cluster_id, settings.early_release
+        return vars(self) | {"_cores": None, "_settings": (settings.urls, settings.key.given, *plain)}
 
     def __setstate__(self, state: dict[str, Any]) -> None:
         vars(self).update(state)
-        urls, key, timeout, cluster_id = state["_settings"]
-        self._settings = Settings(urls, Key(key), _tls_of(urls, self._ca_file, None), timeout, cluster_id)
+        urls, key, *plain = state["_settings"]
+        self._settings = Settings(urls, Key(key), _tls_of(urls, self._ca_file, None), *plain)
         self._start()
 
     def __repr__(self) -> str:

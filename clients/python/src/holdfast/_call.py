@@ -27,6 +27,8 @@ class Call(Pending[Outcome]):
     """One request, with its retries. `done` gets the final response, or why there is none."""
 
     id = 0
+    # The id of the first copy, which orders the calls.
+    first_id = 0
     # When the request was last sent, and how far the wall clock was ahead of `now()` then.
     sent_at = 0.0
     wall_offset = 0.0
@@ -43,6 +45,8 @@ class Call(Pending[Outcome]):
     is_explicit = False
     # Whether it records that work is done, or renews a running firing. A closing client still sends it.
     is_final = False
+    # For a release: whether it asks for an interim response. It does so until it has had one.
+    is_early = False
     # For an acquire: whether it is one of many of a group, which slows down by itself if it is throttled.
     is_pipelined = False
     # For an acquire: it gets the event `queued` or the final response, or None if it ends without either.

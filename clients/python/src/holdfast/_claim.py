@@ -380,6 +380,8 @@ class Claim:
         call = Call(self.release_request(), now() + self._connection.timeout)
         if self._was_sent_once:
             call.request["sentOnce"] = True
+        if call.op == "release" and not self.is_firing:
+            self._connection.mark_early(call, self._confirmed)
         try:
             response = await self._connection.ask(call)
             if "code" in response and response["code"] not in _GONE:
@@ -390,6 +392,14 @@ class Claim:
         # Otherwise an earlier copy, or the TTL, may have ended the claim after the work was done.
         if "code" in response and call.sends == 1 and self._time_left() > 0:
             self._was_lost(response["code"])
+
+    def _confirmed(self, outcome: Outcome) -> None:
+        """The end of an early release, whose caller has gone on."""
+        if isinstance(outcome, HoldfastError) or outcome.get("code") not in (None, *_GONE):
+            self._not_confirmed(failure_of(outcome))
+
+    def _not_confirmed(self, failure: HoldfastError | None) -> None:
+        self._connection.warn_unreleased(self.name, failure)
 
     def _has_failed(self) -> bool:
         """A block that a close has told to stop has failed. A call of `release` decides for itself."""

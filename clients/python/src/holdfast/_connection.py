@@ -14,15 +14,16 @@ from __future__ import annotations
 
 import asyncio
 import copy
-import itertools
 import logging
 import math
 import time
+from collections.abc import Callable
 from typing import Protocol
 
 from . import _limits as limits
 from ._call import CUT_OFF, Call, Outcome
 from ._dialer import Dialer, Settings, backoff
+from ._early import EarlyReleases
 from ._errors import (
     ClosedError,
     HoldfastError,
@@ -85,7 +86,8 @@ class Connection:
         self._replaced: set[Link] = set()
         self._calls = OpenCalls()
         self._open = self._calls.by_id
-        self._ids = itertools.count(1)
+        self._last_id = 0
+        self._early = EarlyReleases()
         # Why no server can be reached. None while a link works.
         self._trouble: HoldfastError | None = None
         # Seconds without a message. A pause of this process does not count.
@@ -138,6 +140,12 @@ class Connection:
             raise outcome
         return outcome
 
+    def mark_early(self, release: Call, confirmed: Callable[[Outcome], None]) -> None:
+        """If an interim response ends the caller's wait, `confirmed` gets the final outcome."""
+        is_ending = self.is_closing or self.runtime.is_exiting or self.runtime.may_fork_unseen
+        if self._settings.early_release and not is_ending:
+            self._early.mark(release, confirmed)
+
     def forget(self, call: Call) -> None:
         self._calls.remove(call)
         self._flow_control.backlog.pop(call.id, None)
@@ -152,7 +160,8 @@ class Connection:
     def notify(self, request: Message) -> None:
         """Sends a request that concerns only the current socket, and ignores the response."""
         if self._link is not None:
-            self._link.send({"id": next(self._ids), **request})
+            self._last_id += 1
+            self._link.send({"id": self._last_id, **request})
 
     def send(self, call: Call) -> None:
         """Each copy gets a new id, so a response is never taken for that of a later copy."""
@@ -181,6 +190,8 @@ class Connection:
             call.resend_at = call.sent_at + limits.CONTINUE_AFTER
         if call.op == "session.open" or (call.op in ("acquire", "adopt") and "sessionId" not in request):
             request.setdefault("owner", self._default_owner)
+        if call.is_early and self._link.has_early_release:
+            request["early"] = True
         self._link.send(request)
         if self._flow_control.count(call):
             self._link.send(PING)
@@ -198,7 +209,8 @@ class Connection:
     def _register(self, call: Call) -> None:
         if call.id:
             self.forget(call)
-        call.id = next(self._ids)
+        call.id = self._last_id = self._last_id + 1
+        call.first_id = call.first_id or call.id
         call.resend_at = math.inf
         self._calls.add(call)
 
@@ -206,12 +218,17 @@ class Connection:
         if call.id not in self._open:
             return
         self.forget(call)
+        if call.op == "release":
+            self._early.ended(call, self._last_id)
         if call.may_have_forced() and isinstance(outcome, HoldfastError):
             outcome = unknown_outcome(outcome)
         if call.done is not None:
             call.done(outcome)
         elif isinstance(outcome, HoldfastError):
-            self.runtime.log.warning(f"{subject_of(call.name)} may stay held until its TTL ends: {outcome}")
+            self.warn_unreleased(call.name, outcome)
+
+    def warn_unreleased(self, name: str, cause: object) -> None:
+        self.runtime.log.warning(f"{subject_of(name)} may stay held until its TTL ends: {cause}")
 
     def _received(self, link: Link, message: Message) -> None:
         if link is not self._link:
@@ -248,14 +265,22 @@ class Connection:
             self._delays.renewed(call, now())
         if code is None and self._dialing is None:
             self._dialer.tries = 0
+        if call.is_early and message.get("event") == "released":
+            self._early.return_early(call)
+            self._calls.resend_at(call, math.inf)
         # A wait is in the queue, or a watch is in place. A later watch of the name may have replaced it.
-        if "event" in message or (call.op == "watch" and code in (None, "cancelled")):
+        elif "event" in message or (call.op == "watch" and code in (None, "cancelled")):
             call.retries = 0
             call.rejection = None
             self._calls.unconfirmed.pop(call, None)
             call.settle(message)
         elif call.op == "force" and code == "outcome_unknown":
             self.finish(call, unknown_outcome(error_of(message)))
+        elif self._early.is_doubtful(call, message):
+            # If the call's time runs out first, it fails as a timeout.
+            error = UnavailableError("doubtful, because a release of this client was not confirmed yet")
+            pause = min((call.give_up_at - now()) / 3, limits.BACKOFF_WAITING_MAX, backoff(call.retries))
+            self._retry_after(call, error, pause)
         elif code is None or not self._retry(call, message):
             self.finish(call, message)
 
@@ -273,11 +298,14 @@ class Connection:
         pause = error.retry_after / 2 + min(left / 3, longest, backoff(call.retries))
         if pause + limits.TICK >= left:
             return False
+        self._retry_after(call, error, pause)
+        return True
+
+    def _retry_after(self, call: Call, error: HoldfastError, pause: float) -> None:
         self.runtime.log.routine(logging.DEBUG, f"Retrying {call.op} of {call.name!r} after {error}")
         call.rejection = error
         call.retries += 1
         self.resend_after(call, pause)
-        return True
 
     # ---- the link
 
@@ -532,6 +560,13 @@ class Connection:
             call.op in _RELEASES or call.is_final for call in self._open.values()
         )
 
+    def awaits_confirmations(self) -> bool:
+        return self._early.are_awaited()
+
+    def warn_at_exit(self) -> None:
+        for name in self._early.names():
+            self.warn_unreleased(name, "the process exits before its release is confirmed")
+
     def hang_up_if_idle(self) -> None:
         if not self.has_releases() and self._listener.tick() == math.inf and not self._open:
             self._rest()
@@ -550,12 +585,12 @@ class Connection:
                 self.finish(call, ClosedError())
 
     async def flush(self) -> None:
-        """Returns when the releases have their responses, or after a short time."""
+        """Returns when the releases have their responses, or after a short time. Early ones get longer."""
         give_up_at = now() + limits.FINISH
         while True:
             # Calls that other threads have just made need a turn of the loop to arrive.
             await asyncio.sleep(limits.POLL)
-            if not self._open or now() >= give_up_at:
+            if not self._open or (now() >= give_up_at and not self._early.are_awaited()):
                 return
 
     async def close(self) -> None:

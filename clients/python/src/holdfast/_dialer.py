@@ -35,6 +35,7 @@ class Settings:
     tls: ssl.SSLContext | None
     timeout: float
     cluster_id: str | None
+    early_release: bool = True
 
     @property
     def patience(self) -> float:

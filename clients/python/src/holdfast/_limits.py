@@ -140,6 +140,8 @@ OVERLAP: Final = 2.0
 CONTINUE_AFTER: Final = 240.0
 # How long the release of a granted claim is retried. Its TTL is no bound, because a failover restarts it.
 RELEASE_RETRY: Final = 86_400.0
+# The open early releases of a client. Further releases wait for their commit.
+EARLY_RELEASES_MAX: Final = 1_024
 # How long a closing client, or an exiting interpreter, tries to send its last releases.
 FINISH: Final = 0.5
 # How long an `api_key` function has to replace a token that the service no longer accepts.

@@ -44,6 +44,7 @@ class Link:
     load: int
     region: str | None
     opened_at: float
+    has_early_release: bool
 
     def __init__(self, runtime: Runtime, url: str, socket: Socket) -> None:
         self.url = url
@@ -80,7 +81,7 @@ class Link:
             if "restore" not in response:
                 raise error_of(response) if "code" in response else too_old(url)
             link.cluster, link.is_embedded = response["cluster"], response["storage"] == "embedded"
-            link.restore = response["restore"]
+            link.restore, link.has_early_release = response["restore"], response.get("earlyRelease", False)
             link.load, link.region, link.opened_at = response["load"], response.get("region"), now()
         except InvalidStatus as error:
             location = next(iter(error.response.headers.get_all("Location")), "")

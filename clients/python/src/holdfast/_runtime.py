@@ -37,6 +37,10 @@ class Active(Protocol):
 
     def has_releases(self) -> bool: ...
 
+    def awaits_confirmations(self) -> bool: ...
+
+    def warn_at_exit(self) -> None: ...
+
     def hang_up_if_idle(self) -> None: ...
 
     def restart_ticks(self) -> None: ...
@@ -55,6 +59,8 @@ class Runtime:
         self.defer = self._mailbox.defer
         self._pid = os.getpid()
         self._is_ended = False
+        # From the start of `finish` on. A later handler of `atexit` may still make calls.
+        self.is_exiting = False
         self._is_in_uwsgi = "uwsgi" in sys.modules
         self._sleep = unpatched("time", "sleep")
         self.loop.set_exception_handler(self._report)
@@ -89,7 +95,7 @@ class Runtime:
             self._mailbox.post(job.start, topic)
             while not done.wait():
                 pass
-            if self._is_in_uwsgi and _uwsgi.is_master():
+            if self.may_fork_unseen:
                 self._come_to_rest()
             return job.result()
         except BaseException:
@@ -106,20 +112,32 @@ class Runtime:
         try:
             self._mailbox.post(job.start, topic)
             await done
-            if self._is_in_uwsgi and _uwsgi.is_master():
+            if self.may_fork_unseen:
                 self._come_to_rest()
             return job.result()
         except BaseException:
             self.post(job.abandon)
             raise
 
+    @property
+    def may_fork_unseen(self) -> bool:
+        """True in uWSGI's master, whose calls must be over when they return."""
+        return self._is_in_uwsgi and _uwsgi.is_master()
+
     async def finish(self) -> None:
-        give_up_at = now() + limits.FINISH
-        while now() < give_up_at:
+        self.is_exiting = True
+        while True:
             # Cancelled calls need a turn of the loop to queue their releases.
             await asyncio.sleep(limits.POLL)
+            if not any(one.awaits_confirmations() for one in list(self.active)):
+                break
+        for one in list(self.active):
+            one.warn_at_exit()
+        give_up_at = now() + limits.FINISH
+        while now() < give_up_at:
             if not self.log.is_writing and not any(one.has_releases() for one in list(self.active)):
                 return
+            await asyncio.sleep(limits.POLL)
 
     def disown(self) -> None:
         # A later descendant may get the same process id.
@@ -208,7 +226,7 @@ def _disown_inherited() -> None:
 
 @atexit.register
 def _before_exit() -> None:
-    """Sends the releases of calls that were just interrupted. Held locks end with their TTL."""
+    """Finishes early releases, and those of interrupted calls. Held locks end with their TTL."""
     if runtime := _runtimes.get(os.getpid()):
         runtime.run(partial(in_task, runtime.finish))
 

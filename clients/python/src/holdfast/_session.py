@@ -169,6 +169,10 @@ class BoundClaim(Claim):
         if not (self.session.is_left and self.session.ended in ("released", "closed")):
             self.session.abandon(self._request("release"))
 
+    def _not_confirmed(self, failure: HoldfastError | None) -> None:
+        super()._not_confirmed(failure)
+        self._abandon()
+
     def schedule(self) -> None:
         if self._has_own_deadline:
             self.keeper.deadlines.set(self.token, now() + self._time_left())

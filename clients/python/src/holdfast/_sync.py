@@ -345,7 +345,8 @@ class Holdfast(_Locks, BaseClient):
 
     The parent's locks and sessions count as lost in the child. A client can be pickled, with its key, unless
     it has an `ssl_context`. One that is garbage-collected closes its socket once its locks have ended, and
-    none delays the interpreter's exit by more than half a second.
+    none delays the interpreter's exit by more than half a second, except that an early release that is not on
+    disk yet gets the rest of its `timeout`.
 
     Log handlers and the `api_key` function may block, because they don't run on the thread that renews the
     locks. A garbage collection that takes two thirds of a TTL can lose locks.

@@ -18,7 +18,7 @@ import (
 
 type command struct {
 	ID, Target                            int
-	Release                               *bool
+	Release, EarlyRelease                 *bool
 	GraceMs, MaxHoldMs                    *time.Duration
 	Op, Name, Prefix, Reason              string
 	Owner                                 *string
@@ -190,6 +190,9 @@ func open(c command) error {
 	}
 	if c.ClusterID != "" {
 		options = append(options, holdfast.WithClusterID(c.ClusterID))
+	}
+	if c.EarlyRelease != nil && !*c.EarlyRelease {
+		options = append(options, holdfast.WithoutEarlyRelease())
 	}
 	if c.TokenFile != "" {
 		options = append(options, holdfast.WithTokenFunc(func(context.Context) (string, error) {

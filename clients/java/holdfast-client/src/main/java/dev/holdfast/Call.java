@@ -19,7 +19,8 @@ final class Call {
   /** Empty for a session. */
   final String name;
 
-  final long giveUpAt;
+  /** Only an early release changes it, at its interim response. */
+  long giveUpAt;
 
   /** The lock token or session id, or empty. */
   String token;
@@ -53,7 +54,14 @@ final class Call {
    */
   boolean wasAcquireSentOnce;
 
+  /** For a release: whether it asks for an interim response. It does so until it has had one. */
+  boolean isEarly;
+
   long id;
+
+  /** The id of the first copy, which orders the calls. */
+  long firstId;
+
   Moment sentAt;
   long firstSentAt;
 

@@ -61,6 +61,7 @@ final class Connection implements Dialer.Listener {
 
   final EventLoop loop = new EventLoop(this::recover);
   final Settings settings;
+  final EarlyReleases early;
   private final FailureLog failures = new FailureLog(loop);
   private final Listener listener;
   private final Dialer dialer;
@@ -103,6 +104,7 @@ final class Connection implements Dialer.Listener {
   Connection(Settings settings, Listener listener) {
     this.settings = settings;
     this.listener = listener;
+    this.early = new EarlyReleases(loop, settings);
     this.dialer = new Dialer(loop, settings, this);
     this.leaving = new Leaving(dialer, settings);
   }
@@ -193,6 +195,9 @@ final class Connection implements Dialer.Listener {
   private void register(Call call) {
     forget(call);
     call.id = ++lastId;
+    if (call.firstId == 0) {
+      call.firstId = call.id;
+    }
     open.add(call);
   }
 
@@ -220,6 +225,9 @@ final class Connection implements Dialer.Listener {
     }
     Map<String, Object> request = call.toRequest(waitMs);
     link.addDefaultOwner(call.op, request);
+    if (call.isEarly && link.hasEarlyRelease) {
+      request.put("early", true);
+    }
     link.send(request);
   }
 
@@ -233,6 +241,7 @@ final class Connection implements Dialer.Listener {
     loop.guard(
         () -> {
           forget(call);
+          early.ended(call, lastId);
           call.handler.done(response, error);
         },
         () -> abort(call));
@@ -250,6 +259,7 @@ final class Connection implements Dialer.Listener {
   /** Ends a call whose task has failed halfway. Its handler may have begun to run before. */
   private void abort(Call call) {
     forget(call);
+    early.ended(call, lastId);
     call.handler.done(NO_RESPONSE, call.failureFrom(UnavailableException.failedTask()));
   }
 
@@ -289,15 +299,26 @@ final class Connection implements Dialer.Listener {
     if (isSuccess && !dialer.isDialing()) {
       dialer.rounds = 0;
     }
-    // A wait is in the queue, or a watch is in place. A later watch may have replaced it.
-    if (message.has("event")
+    if (call.isEarly && message.string("event").equals("released")) {
+      guard(call, () -> early.returnEarly(call));
+      if (isOpen(call)) {
+        open.resendAt(call, Call.NEVER);
+      }
+    } else if (message.has("event")
         || (call.op.equals("watch") && (isSuccess || message.code().equals("cancelled")))) {
+      // A wait is in the queue, or a watch is in place. A later watch may have replaced it.
       call.retries = 0;
       call.rejection = null;
       open.unconfirmed.remove(call);
       call.accepted.run();
     } else if (call.op.equals("force") && message.code().equals("outcome_unknown")) {
       finish(call, message, HoldfastException.unknownOutcome(message.toException()));
+    } else if (early.isDoubtful(call, message)) {
+      // If the call's time runs out first, it fails as a timeout.
+      String why = "doubtful, because a release of this client was not confirmed yet";
+      long longestMs = Math.min((call.giveUpAt - now()) / 3, Limits.BACKOFF_WAITING_MAX_MS);
+      long pauseMs = Math.min(longestMs, Dialer.backoffMs(call.retries++));
+      retryAfter(call, new UnavailableException(why, null), pauseMs);
     } else if (isSuccess || !retry(call, message)) {
       finish(call, message, isSuccess ? null : message.toException());
     }
@@ -321,10 +342,14 @@ final class Connection implements Dialer.Listener {
     if (pauseMs + Limits.TICK_MS >= leftMs) {
       return false;
     }
-    call.rejection = response.toException();
-    open.resendAt(call, now() + pauseMs);
-    Log.write(Level.DEBUG, "Retrying " + call.op + " after " + call.rejection.getMessage());
+    retryAfter(call, response.toException(), pauseMs);
     return true;
+  }
+
+  private void retryAfter(Call call, HoldfastException rejection, long pauseMs) {
+    call.rejection = rejection;
+    open.resendAt(call, now() + pauseMs);
+    Log.write(Level.DEBUG, "Retrying " + call.op + " after " + rejection.getMessage());
   }
 
   @Override
@@ -529,6 +554,7 @@ final class Connection implements Dialer.Listener {
   }
 
   private void rest() {
+    early.rest();
     leaving.stop();
     dialer.rounds = 0;
     loop.cancel(nextTick);

@@ -61,6 +61,10 @@ final class Grant {
           // After a retry, an earlier copy may have been what ended the claim.
           done.accept(response.isGone() && call.sends == 1, response.isGone() ? null : error);
         };
+    if (!name.isEmpty() && !isFiring && !connection.isClosed()) {
+      connection.early.mark(
+          call, (response, error) -> endedInBackground(response, error, Limits.RELEASE_RETRY_MS));
+    }
     connection.submit(call);
   }
 
@@ -98,24 +102,23 @@ final class Grant {
   void abandon(long retryMs) {
     Call call =
         releaseCall(Math.max(connection.settings.timeoutMs(), connection.isClosed() ? 0 : retryMs));
-    call.handler =
-        (response, error) -> {
-          if (error == null || response.isGone()) {
-            return;
-          }
-          if (isKeptBySession()) {
-            Log.write(
-                Level.WARNING,
-                "Retrying the release of " + Json.write(name) + ": " + error.getMessage());
-            connection.loop.after(Limits.BACKOFF_MAX_MS, () -> abandon(retryMs));
-          } else {
-            String subject = name.isEmpty() ? "A session" : "The lock " + Json.write(name);
-            Log.write(
-                Level.WARNING,
-                subject + " may stay held until its TTL ends: " + error.getMessage());
-          }
-        };
+    call.handler = (response, error) -> endedInBackground(response, error, retryMs);
     connection.submit(call);
+  }
+
+  private void endedInBackground(Message response, HoldfastException error, long retryMs) {
+    if (error == null || response.isGone()) {
+      return;
+    }
+    if (isKeptBySession()) {
+      Log.write(
+          Level.WARNING, "Retrying the release of " + Json.write(name) + ": " + error.getMessage());
+      connection.loop.after(Limits.BACKOFF_MAX_MS, () -> abandon(retryMs));
+    } else {
+      String subject = name.isEmpty() ? "A session" : "The lock " + Json.write(name);
+      Log.write(
+          Level.WARNING, subject + " may stay held until its TTL ends: " + error.getMessage());
+    }
   }
 
   /** Such a claim never expires, so its release must not be given up. */

@@ -245,6 +245,7 @@ public final class Holdfast implements AutoCloseable {
     private String owner;
     private String clusterId = "";
     private Observer observer;
+    private boolean earlyRelease = true;
 
     /** Tests can't wait for minutes. */
     long continueAfterMs = Limits.CONTINUE_AFTER_MS;
@@ -323,6 +324,15 @@ public final class Holdfast implements AutoCloseable {
       return this;
     }
 
+    /**
+     * With false, a release returns only once it is on disk. By default it returns when the service
+     * has decided it, and a close or the JVM's exit waits for the rest.
+     */
+    public Builder earlyRelease(boolean isOn) {
+      earlyRelease = isOn;
+      return this;
+    }
+
     /** See {@link Holdfast#connect}. */
     public Holdfast connect() {
       requireJson();
@@ -338,6 +348,7 @@ public final class Holdfast implements AutoCloseable {
               owner,
               clusterId,
               observer,
+              earlyRelease,
               continueAfterMs));
     }
 

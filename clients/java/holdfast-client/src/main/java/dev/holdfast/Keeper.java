@@ -249,7 +249,7 @@ final class Keeper implements Connection.Listener {
             return;
           }
           // The JVM may exit next, so the releases of the standbys go first.
-          if (!connection.hasCalls() || EventLoop.now() >= flushUntil) {
+          if (!needsFlush(flushUntil)) {
             dismissClosers(EventLoop.now() >= giveUpAt);
           }
           if (!closers.isEmpty()) {
@@ -328,9 +328,13 @@ final class Keeper implements Connection.Listener {
   private void awaitResponses() {
     long finishAt = EventLoop.now() + Limits.FINISH_MS;
     poll(
-        () -> leases.hasUnlocks() || (connection.hasCalls() && EventLoop.now() < finishAt),
+        () -> leases.hasUnlocks() || needsFlush(finishAt),
         Math.max(finishAt, connection.settings.giveUpAt()),
         this::finishClosing);
+  }
+
+  private boolean needsFlush(long until) {
+    return EventLoop.now() < until ? connection.hasCalls() : connection.early.areAwaited();
   }
 
   private void finishClosing() {

@@ -49,6 +49,7 @@ final class Link {
   long openedAt;
   ClusterReport cluster;
   String region;
+  boolean hasEarlyRelease;
 
   /** The server's other sockets when the link opened. */
   long load;
@@ -81,6 +82,7 @@ final class Link {
     }
     cluster = ClusterReport.of(greeting);
     region = greeting.string("region");
+    hasEarlyRelease = greeting.flag("earlyRelease");
     load = greeting.number("load");
     openedAt = EventLoop.now();
   }

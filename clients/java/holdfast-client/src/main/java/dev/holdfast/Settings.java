@@ -22,6 +22,7 @@ record Settings(
     String owner,
     String clusterId,
     Observer observer,
+    boolean earlyRelease,
     long continueAfterMs) {
   /** Returns when a call that begins now times out. */
   long giveUpAt() {

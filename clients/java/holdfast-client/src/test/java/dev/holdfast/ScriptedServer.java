@@ -65,6 +65,7 @@ final class ScriptedServer extends WebSocketServer implements AutoCloseable {
   volatile boolean isDown;
 
   volatile long restore;
+  volatile boolean hasEarlyRelease;
 
   private final BlockingQueue<Request> requests = new LinkedBlockingQueue<>();
   private final CompletableFuture<Void> started = new CompletableFuture<>();
@@ -103,7 +104,8 @@ final class ScriptedServer extends WebSocketServer implements AutoCloseable {
           socket.close();
         } else if (message.string("op").equals("ping")) {
           String cluster = ",'cluster':'0123456789abcdef','storage':'embedded','restore':";
-          request.send(request.responseOf(200, cluster + restore));
+          request.send(
+              request.responseOf(200, cluster + restore + ",'earlyRelease':" + hasEarlyRelease));
         } else {
           requests.add(request);
         }

@@ -134,6 +134,9 @@ public final class Limits {
   /** How long open leases delay the JVM's exit. A job's interrupt may come after the close. */
   public static final long EXIT_DELAY_MS = 2 * LEASE_GRACE_DEFAULT_MS;
 
+  /** The open early releases of a client. Further releases wait for their commit. */
+  public static final int EARLY_RELEASES_MAX = 1_024;
+
   /** How long a closing client waits for the responses to releases. */
   public static final long FINISH_MS = 500;
 

@@ -156,6 +156,9 @@ public final class Driver {
     if (has("clusterId")) {
       builder.clusterId(string("clusterId"));
     }
+    if (command.get("earlyRelease") instanceof Boolean isOn) {
+      builder.earlyRelease(isOn);
+    }
     if (has("tokenFile")) {
       builder.token(() -> Files.readString(Path.of(string("tokenFile"))));
     }
