@@ -15,6 +15,7 @@ import { type Caller, Entrance } from './entrance.ts';
 import { Flood } from './flood.ts';
 import { type ApplicationKind, drawApplication, drawFlood, type FloodKind, type Transport } from './kinds.ts';
 import { Leak, RECOVERY_MS } from './leak.ts';
+import { isPolled } from './routes.ts';
 import type { Wire } from './wire.ts';
 
 export interface Scenario {
@@ -40,6 +41,8 @@ export interface Scenario {
 }
 
 const FLOOD_MS = 14_000;
+/** A report counts as this many ops. It takes no virtual time, so only the flood's rate limits the real time. */
+const POLL_OPS = 20;
 const PROBE_MS = 2_000;
 export const STEP_MS = 10;
 const PAUSE_MS = 2_500;
@@ -89,6 +92,7 @@ export async function runScenario(
   const flood = new Flood(scenario.flood, 'flood', () => connect('flood', scenario.flood));
   const leak =
     scenario.leak && new Leak(scenario.applications, connect('leak', { transport: scenario.leak }));
+  const requestOps = isPolled(scenario.flood.op) ? POLL_OPS : 1;
   const calmAt = floodAtMs + FLOOD_MS;
   const endsAt = (): number => {
     if (!leak) return calmAt;
@@ -98,7 +102,7 @@ export async function runScenario(
   for (let now = 0; now < endsAt(); now += STEP_MS) {
     if (now === scenario.eventAtMs) world.cause(scenario.event);
     if (now >= floodAtMs && now < calmAt) {
-      flood.step(now, 2 * scenario.opsPerMs * STEP_MS);
+      flood.step(now, (2 * scenario.opsPerMs * STEP_MS) / requestOps);
       leak?.step();
     }
     leak?.watch(now, world.cluster.processes);
