@@ -10,7 +10,14 @@ import { ROOT } from '../servers/holdfast.ts';
 import type { FaultName, Role } from './faults.ts';
 
 export type CaseName =
-  FaultName | 'vanished-waiters' | 'installation' | 'renewal' | 'host-names' | 'replacement';
+  | FaultName
+  | 'vanished-waiters'
+  | 'installation'
+  | 'renewal'
+  | 'host-names'
+  | 'replacement'
+  | 'interrupted-restore'
+  | 'lost-cluster';
 
 const NAMESPACES = ['--net', '--pid', '--mount-proc', '--kill-child'];
 

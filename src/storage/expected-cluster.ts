@@ -96,6 +96,11 @@ export async function recordCluster(
   for (const other of await replacedBy(id, shards, data)) await rm(fileOf(data, other.id), { force: true });
 }
 
+/** Returns the ids of the clusters that a process with this data folder has served. */
+export function usedClusterIds(data: string): Promise<string[]> {
+  return new PositionFiles(data).ids(FILE_PREFIX);
+}
+
 /**
  * Whether the data folder records that a process has served this local shard. It is synchronous, because a start
  * needs the result before it may use libuv's thread pool (`sizeThreadPool`).
@@ -192,7 +197,7 @@ async function readUsed(data: string): Promise<UsedCluster[]> {
       return { id, shards: undefined };
     }
   };
-  return Promise.all((await new PositionFiles(data).ids(FILE_PREFIX)).map(read));
+  return Promise.all((await usedClusterIds(data)).map(read));
 }
 
 function overlaps(used: UsedCluster, shards: readonly ShardSettings[], isSame: typeof isSameStore): boolean {

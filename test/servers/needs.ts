@@ -66,7 +66,7 @@ export const NEEDS: readonly (readonly [paths: RegExp, needs: readonly Need[]])[
   [/(kafka|release|releases)\.audit|exports\.clients|compare\.bench/, ['RELEASE']],
   // Without root, these tests are skipped.
   [/\.network\./, process.getuid?.() === 0 ? ['PORCUPINE', ...tools('ip', 'nft')] : []],
-  [/cluster\.network\.serial\.full/, process.getuid?.() === 0 ? tools('etcdctl') : []],
+  [/cluster\.network\.serial\.full/, process.getuid?.() === 0 ? tools('etcdctl', 'etcdutl') : []],
   [/(conformance|table)\.clients/, [() => buildJavaProgram(JAVA_DRIVER)]],
   [/telemetry\.clients/, [() => buildJavaProgram(JAVA_PLAYER)]],
   [/nginx\.etcd|commands\.bench|conformance\.clients/, ['NGINX']],

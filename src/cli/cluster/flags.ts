@@ -1,5 +1,11 @@
 /** The flags of `holdfast cluster`. */
+import { resolve } from 'node:path';
 import { type Command, Option } from 'commander';
+import { longestTtl, respond } from '../client/program.ts';
+import { integer } from '../flag-values.ts';
+import type { PrepareFlags } from './restore/prepare.ts';
+
+const ATTEMPTS_MAX = 1_000;
 
 const print = (text: string): void => void process.stdout.write(`${text}\n`);
 const examples = (...lines: string[]): string =>
@@ -57,4 +63,61 @@ export function addCluster(program: Command): void {
       const { renewCluster } = await import('./cluster-folder.ts');
       print(await renewCluster(folder, { machine, names: name }, Date.now()));
     });
+  addBackup(cluster);
+  addRestore(cluster);
+}
+
+function addBackup(cluster: Command): void {
+  cluster
+    .command('backup')
+    .description(
+      "copy the cluster's data to a new folder, with this machine's settings, while the service runs",
+    )
+    .argument('<folder>', 'a new or empty folder')
+    .option('--json', 'print results and errors as JSON')
+    .addHelpText('after', examples('sudo holdfast cluster backup /backups/monday'))
+    .action((folder: string, flags: { json?: boolean }) =>
+      respond(flags, async () => {
+        const path = folder && resolve(folder);
+        await (await import('./service.ts')).useServiceSettings();
+        await (await import('../maintenance/backup.ts')).backup(path, flags);
+      }),
+    );
+}
+
+function addRestore(cluster: Command): void {
+  const restore = cluster
+    .command('restore')
+    .description('restore a backup: run prepare on every machine, and then load on every machine');
+  restore
+    .command('prepare')
+    .description('stop Holdfast until the restore is accepted, and check the data that is replaced')
+    .argument('<folder>', 'the backup')
+    .addOption(longestTtl('required without --accept-two-holders'))
+    .option(
+      '--accept-two-holders',
+      'wait only for --longest-ttl, if at all, although a client may hold a lock for longer',
+    )
+    .option('--replace-cluster', "give up this cluster for the backup's, as after the loss of all machines")
+    .option(
+      '--attempt <number>',
+      'to restore a backup once more: 2, 3, …, the same on every machine',
+      integer(1, ATTEMPTS_MAX),
+    )
+    .addHelpText('after', examples('sudo holdfast cluster restore prepare /backups/monday --longest-ttl 10m'))
+    .action((folder: string, flags: PrepareFlags) =>
+      respond({}, async () => print(await (await import('./restore/prepare.ts')).prepare(folder, flags))),
+    );
+  restore
+    .command('load')
+    .description("replace etcd's data with the backup; Holdfast starts once one machine has accepted it")
+    .argument('<folder>', 'the backup')
+    .addHelpText('after', examples('sudo holdfast cluster restore load /backups/monday'))
+    .action((folder: string) =>
+      respond({}, async () => print(await (await import('./restore/load.ts')).load(folder))),
+    );
+  restore
+    .command('finish', { hidden: true })
+    .description('what the unit holdfast-restore runs')
+    .action(() => respond({}, async () => (await import('./restore/finish.ts')).finish()));
 }

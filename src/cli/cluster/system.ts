@@ -69,6 +69,13 @@ export function checkEtcd(): void {
   );
 }
 
+/** @throws CommandError */
+export function checkEtcdutl(): void {
+  const { problem } = run('etcdutl', ['snapshot', 'restore', '--help']);
+  if (problem !== undefined)
+    throw unavailable(`etcdutl, which loads the snapshot, does not run (${problem}). ${etcdDownload()}`);
+}
+
 function etcdDownload(): string {
   const release = `etcd-v${ETCD_VERSION}-linux-${process.arch === 'x64' ? 'amd64' : process.arch}`;
   return `Install it with:

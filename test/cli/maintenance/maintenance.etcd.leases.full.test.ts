@@ -214,12 +214,10 @@ describe.skipIf(etcdMissing)('a shard of three members and a small one', () => {
       const { code, stderr } = await restore();
       expect([code, stderr]).toEqual([65, expect.stringContaining('s1 has older or newer data')]);
       const unit = readFileSync(join(ROOT, 'deploy/systemd/holdfast-etcd.service'), 'utf8');
-      const docs = readFileSync(join(ROOT, 'docs/operating/backups.md'), 'utf8');
       const unitFlags = unit.replaceAll(/"|\$(?=\$)/g, '').match(/--(name|data-dir|initial-[\w-]+)=\S+/g)!;
       const [, defaultMembers] = /MEMBERS:=(\S+)"/.exec(unit.replaceAll(/\$(?=\$)/g, ''))!;
       unitFlags.push(`--initial-cluster=\${MEMBERS:-${defaultMembers}`);
-      for (const text of [stderr, docs])
-        for (const flag of unitFlags) expect(text.replaceAll('"', '')).toContain(flag.replace('=', ' '));
+      for (const flag of unitFlags) expect(stderr.replaceAll('"', '')).toContain(flag.replace('=', ' '));
       const members = [...three.members, ...small.members];
       await Promise.all(members.map((member) => member.kill()));
       // Nothing is left that could reveal the restore.

@@ -1,6 +1,6 @@
 /**
- * Follows docs/operating/deploy.md and the upgrade: first one machine, then three from `holdfast cluster`, then three
- * with the files of 0.13.0. The guest is m1. It also runs etcd of m2 and m3, from copies of the unit with other paths.
+ * Follows docs/operating/deploy.md and the upgrade: first one machine, then three from `holdfast cluster`, a restore,
+ * and three with the files of 0.13.0. The guest is m1. It also runs etcd of m2 and m3, from copies of the unit with other paths.
  * In emulation, three busy Holdfast processes would take an hour, so m2's runs only while m1 is dead.
  */
 import { randomUUID } from 'node:crypto';
@@ -13,6 +13,7 @@ import { packArchive } from '../../../../tools/program/archive.ts';
 import { FILES, packServer, VERSION } from '../../../../tools/release/pack.ts';
 import { type Claim, HttpClient, type HttpResponse } from '../../http.ts';
 import { until } from '../../../../harness/patience.ts';
+import { provideTool } from '../../../../harness/servers/programs/table.ts';
 import { LATEST_RELEASE, provideRelease } from '../../../../harness/servers/release.ts';
 import { commandsOf } from '../../../../harness/guide.ts';
 import { ADDRESS, forward, SLOWLY } from './guest.ts';
@@ -27,6 +28,8 @@ const [CREATE, ON_EACH, USE] = commandsOf('deploy', 'Three machines');
 const INSTALL = `cd prod\n${splitAt(ON_EACH, 'cluster install')[1]}`;
 const [RENEW] = commandsOf('deploy', 'Renewing the certificates');
 const [RENEW_ONE, CHANGE_MEMBERS] = commandsOf('deploy', 'Replacing a machine');
+const [BACKUP] = commandsOf('backups', 'Taking a backup');
+const [PREPARE, LOAD] = commandsOf('backups', 'Three machines');
 
 const [M1, M2, M3] = [ADDRESS, '10.0.2.16', '10.0.2.17'];
 const ADMIN = 'set -a; . prod/admin.env; set +a\n';
@@ -124,7 +127,11 @@ it('boots a machine without Node', async () => {
     mkdir /opt/npm; tar xzf ${FILES.server} -C /opt/npm --strip-components 1; npm ci --omit=dev --prefix /opt/npm`);
   const { path: release } = await provideRelease(LATEST_RELEASE);
   await guest.onHost(`mkdir opt/older; cp -a '${release}'/{deploy,dist,node_modules,package.json} opt/older`);
-  const programs = [await providePinned('etcd'), await providePinned('etcdctl')];
+  const programs = [
+    await providePinned('etcd'),
+    await providePinned('etcdctl'),
+    (await provideTool('etcdutl')).path,
+  ];
   await guest.addPrograms(...programs, join(SCRIPTS, 'files-of-0.13.0.sh'));
   await guest.create(forward(port, 7420));
   await guest.run(`mv /usr/local/bin/node .\n${LINK}`);
@@ -225,6 +232,29 @@ describe('three machines', () => {
     // Now there is no quorum without the new member.
     await guest.run('systemctl stop m2-holdfast-etcd');
     await expectToBeHeld(held);
+  });
+});
+
+// The commands know only the real units, so this cluster has one machine.
+describe('a restore', () => {
+  it('finds a member that has lost its data, and does not start', async () => {
+    await wipe();
+    await guest.run(`rm -r prod; holdfast cluster create m1=${M1} --out prod\n${INSTALL}`);
+    connectWithTls(await guest.run('cat prod/ca.crt'), keyIn(await guest.run('cat prod/admin.env')));
+    await acquire('saved');
+    await guest.run(`${BACKUP}systemctl stop ${UNITS}; rm -r /var/lib/holdfast-etcd`);
+    await expect(guest.run('systemctl start holdfast-etcd')).rejects.toThrow();
+    expect(await guest.run('journalctl -u holdfast-etcd')).toContain('must not vote again');
+  });
+
+  it('bars Holdfast through a power cut, and starts it once the restore is accepted', async () => {
+    await guest.run(filledIn(PREPARE, { '10m': '1s --accept-two-holders' }));
+    await guest.cutPower();
+    await guest.boot();
+    await expect(guest.run('systemctl start holdfast')).rejects.toThrow('Assertion failed');
+    await until(async () => expect(await guest.run(LOAD)).toMatch(/has accepted|already restored/), SLOWLY);
+    expect((await decided(() => client.get('saved'))).body.held).toBe(true);
+    await until(() => guest.run('test ! -e /etc/systemd/system/holdfast-restore.service'), SLOWLY);
   });
 });
 
