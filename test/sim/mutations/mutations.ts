@@ -9,11 +9,14 @@ import type { Mutation } from './mutation.ts';
 import { COMMIT_LOG_MUTATIONS } from './commit-log.ts';
 import { COMMIT_MUTATIONS } from './commits.ts';
 import { EARLY_RELEASE_MUTATIONS } from './early-releases.ts';
+import { ETCD_MUTATIONS } from './etcd.ts';
 import { EVICTION_MUTATIONS } from './evictions.ts';
 import { FAST_PATH_MUTATIONS } from './fast-path.ts';
 import { FIRING_MUTATIONS } from './firings.ts';
 import { FEATURE_MUTATIONS } from './features.ts';
+import { FRONT_MUTATIONS } from './front.ts';
 import { MOVE_MUTATIONS } from './moves.ts';
+import { OTHER_CLIENT_MUTATIONS } from './other-clients.ts';
 import { OUTAGE_MUTATIONS } from './outages.ts';
 import { PIPELINE_MUTATIONS } from './pipeline.ts';
 import { REPORT_MUTATIONS } from './reports.ts';
@@ -21,6 +24,7 @@ import { RESTORE_MUTATIONS } from './restores.ts';
 import { SENT_ONCE_MUTATIONS } from './sent-once.ts';
 import { SESSION_MUTATIONS } from './wide-sessions.ts';
 import { STANDBY_MUTATIONS } from './standby.ts';
+import { TYPESCRIPT_CLIENT_MUTATIONS } from './typescript-client.ts';
 import { VIEW_MUTATIONS } from './view.ts';
 import { WAIT_MUTATIONS } from './waits.ts';
 
@@ -463,6 +467,10 @@ export const MUTATIONS: readonly Mutation[] = [
     profile: 'isolation',
     seeds: 10,
   },
+  ...TYPESCRIPT_CLIENT_MUTATIONS,
+  ...OTHER_CLIENT_MUTATIONS,
+  ...FRONT_MUTATIONS,
+  ...ETCD_MUTATIONS,
   ...FAST_PATH_MUTATIONS,
   ...WAIT_MUTATIONS,
   ...SESSION_MUTATIONS,
