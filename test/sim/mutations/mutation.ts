@@ -29,6 +29,8 @@ export interface ByTests {
   readonly tests: string;
   /** A part of the test's title, or the name of its function. Only this test runs, and first without the mutation. */
   readonly title?: string;
+  /** The test meets the mutated code in a process that it starts from dist/, which is therefore built again. */
+  readonly needsBuild?: true;
 }
 
 export type Mutation = Edit & (BySeeds | ByTests);

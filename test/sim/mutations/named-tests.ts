@@ -6,7 +6,7 @@ import { execPath } from 'node:process';
 import { ROOT } from '../../../harness/servers/holdfast.ts';
 import { MAVEN_FLAGS, provideJdk } from '../../../harness/servers/programs/java.ts';
 import { provideGo, provideVirtualEnvironment } from '../../../harness/servers/programs/languages.ts';
-import { KINDS, parseTestFile } from '../../../tools/ci/file-name.ts';
+import { KINDS } from '../../../tools/ci/file-name.ts';
 import { listTestFiles, VITEST } from '../../../tools/ci/test-files.ts';
 import type { ByTests } from './mutation.ts';
 
@@ -64,7 +64,7 @@ async function runnerOf(named: ByTests): Promise<Runner> {
     const selected = `-Dtest=${basename(tests, '.java')}#${title ?? '*'}`;
     return {
       command: ['mvn', ...MAVEN_FLAGS, '-pl', tests.split('/')[2], selected, 'test'],
-      failed: /(\w+)\S* -- Time elapsed.*<<< (?:FAILURE|ERROR)!$/gm,
+      failed: /(\S+) -- Time elapsed.*<<< (?:FAILURE|ERROR)!$/gm,
       passed: /Tests run: [1-9]/,
     };
   }
@@ -73,11 +73,10 @@ async function runnerOf(named: ByTests): Promise<Runner> {
 
 function vitestRunner(files: readonly string[], title: string | undefined): Runner {
   const selection = title === undefined ? [] : ['-t', RegExp.escape(title)];
-  const startsProgram = files.some((path) => !['unit', 'compute'].includes(parseTestFile(path).kind));
   return {
     command: [execPath, VITEST, 'run', '--bail', '1', '--reporter', 'tap-flat', ...selection, ...files],
-    // The tests' setup builds dist/ from the mutated sources, unless it takes it for ready.
-    env: { HOLDFAST_TESTS_DIST_READY: startsProgram ? undefined : 'true' },
+    // The workshop provides dist/.
+    env: { HOLDFAST_TESTS_DIST_READY: 'true' },
     failed: /^not ok \d+ - \S+ > (.*?)(?: # time.*)?$/gm,
     passed: /^ok \d+ - (?!.* # SKIP)/m,
   };

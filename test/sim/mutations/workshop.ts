@@ -1,10 +1,11 @@
 /** Tests mutations in a copy of the source tree in a temporary folder, by running seeds or tests there. */
 import { execFile, execFileSync } from 'node:child_process';
 import { cpSync, existsSync } from 'node:fs';
-import { mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
+import { cp, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { execPath } from 'node:process';
+import { promisify } from 'node:util';
 import { ROOT } from '../../../harness/servers/holdfast.ts';
 import { writeBundle } from '../bundled.ts';
 import { featuresText, NO_FEATURES } from '../features/features.ts';
@@ -24,7 +25,9 @@ export interface Finding {
 /** Ends a seed that a mutation has made endless. A slow and busy machine must not reach it. */
 const SEED_MS = 30_000;
 
-/** It tries one mutation at a time. */
+const BUILD = ['tools/build.js', '--no-check'];
+
+/** It tries one mutation at a time. In between, its sources and its dist/ are those of the checkout. */
 export class Workshop {
   private readonly tree: string;
 
@@ -39,7 +42,15 @@ export class Workshop {
     for (const path of paths)
       if (existsSync(join(ROOT, path))) cpSync(join(ROOT, path), join(tree, path), { recursive: true });
     await symlink(join(ROOT, 'node_modules'), join(tree, 'node_modules'));
-    return new Workshop(tree);
+    execFileSync(execPath, [...BUILD, '--if-changed'], { cwd: ROOT, stdio: 'inherit' });
+    const workshop = new Workshop(tree);
+    await workshop.copyDist();
+    return workshop;
+  }
+
+  private async copyDist(): Promise<void> {
+    await rm(join(this.tree, 'dist'), { recursive: true, force: true });
+    await cp(join(ROOT, 'dist'), join(this.tree, 'dist'), { recursive: true });
   }
 
   async close(): Promise<void> {
@@ -56,10 +67,12 @@ export class Workshop {
     const original = await readFile(path, 'utf8');
     await writeFile(path, mutated(original, mutation));
     try {
+      if ('needsBuild' in mutation) await promisify(execFile)(execPath, BUILD, { cwd: this.tree });
       if ('tests' in mutation) return { rules: await failuresOf(mutation, this.tree), by: mutation.tests };
       return await this.run(mutation.profile, mutation.seeds, mutation.features);
     } finally {
       await writeFile(path, original);
+      if ('needsBuild' in mutation) await this.copyDist();
     }
   }
 
