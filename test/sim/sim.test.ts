@@ -7,7 +7,7 @@
  *   HOLDFAST_SIM_FEATURES=keys,places   instead of those that the seed draws (features/); or none
  */
 import { env } from 'node:process';
-import { it } from 'vitest';
+import { expect, it } from 'vitest';
 import { bundledRun } from './bundled.ts';
 import { restoreLimits } from './drawn-limits.ts';
 import { type Features, parseFeatures } from './features/features.ts';
@@ -26,7 +26,9 @@ const QUICK_RUNS: readonly [ProfileName, Features][] = [
 if (env.HOLDFAST_SIM_SEED === undefined) {
   const runSeed = bundledRun();
   it.each(QUICK_RUNS)('the simulation keeps the contract in the profile %s', async (profile, features) => {
-    expectPassed(await runSeed(1, profile, features));
+    const result = await runSeed(1, profile, features);
+    expectPassed(result);
+    expect(result.granted).toBeGreaterThan(50);
   });
 } else {
   it(`seed ${env.HOLDFAST_SIM_SEED} keeps the contract`, async () => {
