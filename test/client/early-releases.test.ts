@@ -75,13 +75,22 @@ describe('a release that has returned', () => {
     expect(stage.machine.warnings).toEqual([expect.stringMatching(/"lock".*not confirmed.*forbidden/)]);
   });
 
-  test('does not keep a thawed process on its dead socket', async () => {
-    const stage = await released();
-    stage.machine.cut(1);
-    stage.machine.block(2 * IDLE_MS - 10_000);
-    await stage.pass(2 * IDLE_MS - 10_000);
-    await settled(stage.world, stage.holdfast.acquire('lock'), 1_000);
-  });
+  test.each(['timer', 'call'])(
+    'does not keep a thawed process on its old socket, whose %s runs first',
+    async (first) => {
+      const stage = await released();
+      const { machine, world } = stage;
+      const [line] = machine.lines;
+      machine.cut(1);
+      machine.sleep(2 * IDLE_MS);
+      if (first === 'timer') await stage.pass(2 * IDLE_MS + MOMENT_MS);
+      else world.now += 2 * IDLE_MS;
+      const acquiring = stage.holdfast.acquire('lock');
+      expect(machine.lines.has(line)).toBe(false);
+      const { lockToken } = await settled(world, acquiring);
+      expect(stage.service.holderOf('lock')).toBe(lockToken);
+    },
+  );
 });
 
 describe('close', () => {
