@@ -1,8 +1,10 @@
-/** The text that each mutation replaces is still in the source, exactly once, and `npm run ci:full` runs its test. */
+/** The text of each mutation and mark is still in the source, exactly once, and `npm run ci:full` runs its test. */
 import { globSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect, test } from 'vitest';
 import { ROOT } from '../../harness/servers/holdfast.ts';
+import { KEPT_SEEDS } from '../sim/kept/kept-seeds.ts';
+import { marked } from '../sim/kept/marks.ts';
 import { mutated } from '../sim/mutations/mutation.ts';
 import { MUTATIONS } from '../sim/mutations/mutations.ts';
 import { filesOf } from '../sim/mutations/named-tests.ts';
@@ -28,4 +30,8 @@ test.each(MUTATIONS)('the mutation "$name" still fits the code and the tests', (
 
 test('every story names a mutation that exists', () => {
   expect(storyMutations()).not.toEqual([]);
+});
+
+test.each(KEPT_SEEDS)('the mark of the kept seed "$title" still fits the code', ({ title, reaches }) => {
+  expect(() => marked(read(reaches.file), title, reaches)).not.toThrow();
 });

@@ -10,6 +10,14 @@ import { fileURLToPath } from 'node:url';
 import { buildSync } from 'esbuild';
 import type { run } from './run.ts';
 
+export const BUNDLE_OPTIONS = {
+  bundle: true,
+  format: 'esm',
+  platform: 'node',
+  // For dependencies in CommonJS.
+  banner: { js: "const require = process.getBuiltinModule('module').createRequire(import.meta.url);" },
+} as const;
+
 export function bundledRun(): typeof run {
   return (bundled('run.ts') as { run: typeof run }).run;
 }
@@ -27,7 +35,5 @@ export function bundled(path: string): unknown {
 }
 
 export function writeBundle(entry: string, outfile: string): void {
-  // For dependencies in CommonJS.
-  const banner = { js: "const require = process.getBuiltinModule('module').createRequire(import.meta.url);" };
-  buildSync({ entryPoints: [entry], outfile, banner, bundle: true, format: 'esm', platform: 'node' });
+  buildSync({ ...BUNDLE_OPTIONS, entryPoints: [entry], outfile });
 }
