@@ -10,7 +10,7 @@ export const OTHER_CLIENT_MUTATIONS: readonly Mutation[] = [
   {
     name: 'Python keeps random bytes for later lock tokens, which a memory snapshot copies',
     file: `${PYTHON}/_tokens.py`,
-    find: 'asyncio.get_running_loop().call_soon(self._block.clear)',
+    find: 'self._defer(self._block.clear)',
     replace: 'pass',
     tests: `${PYTHON_TESTS}/test_tokens.py`,
     title: 'test_no_random_bytes_are_kept_for_a_later_acquire',

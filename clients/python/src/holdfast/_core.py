@@ -30,7 +30,7 @@ class Core:
     def __init__(self, runtime: Runtime, settings: Settings) -> None:
         self.runtime = runtime
         self.connection = Connection(runtime, settings, self)
-        self._tokens = Tokens()
+        self._tokens = Tokens(runtime.defer)
         self._keeper: Keeper[Claim] = Keeper(self.connection)
         self._acquires = Acquires(self._keeper, self._tokens)
         self.closing = Closing(self._keeper, self._acquires)

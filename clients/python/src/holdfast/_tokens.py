@@ -1,7 +1,7 @@
 """Lock tokens and session ids."""
 
-import asyncio
 import os
+from collections.abc import Callable
 
 _TOKEN_BYTES = 16
 _BLOCK_TOKENS = 64
@@ -14,7 +14,8 @@ class Tokens:
     otherwise send the same token, and both hold the lock.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, defer: Callable[[Callable[[], object]], None]) -> None:
+        self._defer = defer
         self._block = bytearray()
 
     def __iter__(self) -> Tokens:
@@ -23,7 +24,7 @@ class Tokens:
     def __next__(self) -> str:
         if not self._block:
             self._block += os.urandom(_BLOCK_TOKENS * _TOKEN_BYTES)
-            asyncio.get_running_loop().call_soon(self._block.clear)
+            self._defer(self._block.clear)
         token = self._block[-_TOKEN_BYTES:].hex()
         del self._block[-_TOKEN_BYTES:]
         return token
