@@ -43,7 +43,7 @@ const acquires = fc
   )
   .map(([labels, mode, ttl]): Values => ({ ...labels, ...mode, ...(ttl ?? { sessionId: TOKEN }) }));
 
-/** The other fields are tested in test/worker/ops/claim-ages.test.ts and test/e2e/blocked.process.test.ts. */
+/** The other fields are tested in test/worker/ops/claim-ages.test.ts and test/e2e/blocked.leases.test.ts. */
 const timedWaiter = waiter.omit({ waitedAtLeast: true, standby: true, principal: true, ownerUnknown: true });
 
 type Values = Partial<Record<ClaimField, unknown>>;

@@ -1,4 +1,4 @@
-/** The part of `oidc-provider` that access-tokens.process.test.ts uses. */
+/** The part of `oidc-provider` that access-tokens.leases.test.ts uses. */
 declare module 'oidc-provider' {
   import type { RequestListener } from 'node:http';
 
