@@ -77,7 +77,7 @@ export async function recordsOf(release: string, place: Place): Promise<Records[
   return existsSync(file) ? (JSON.parse(await readFile(file, 'utf8')) as Records[]) : [];
 }
 
-/** Whether the data began with a restore. backups.etcd.leases.test.ts has restores of etcd. */
+/** Whether the data began with a restore. backups.etcd.leases.full.test.ts has restores of etcd. */
 export const hasTokenFloor = (release: string, { etcd }: Place): boolean =>
   hasGroupCheckpoints(release) && etcd === undefined;
 
