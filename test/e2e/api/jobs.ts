@@ -72,7 +72,9 @@ export const jobs: Suite = (stage) => {
     socket.close();
 
     const last = { ...record, outcome: 'succeeded', owner: 'zwei ü', endedAt: TIME, attempts: 2 };
-    expect((await http.call('GET', '/v1/jobs?prefix=jobs/b')).body).toEqual({ jobs: [{ name, last }] });
+    expect((await http.call('GET', '/v1/jobs?prefix=jobs/b')).body).toEqual({
+      jobs: [{ name, last, failing: false }],
+    });
     expect((await http.call('GET', '/v1/locks?prefix=jobs/b')).body).toEqual({ locks: [] });
   });
 

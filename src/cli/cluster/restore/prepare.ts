@@ -2,6 +2,7 @@
 import { chownSync, existsSync, mkdirSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { usedClusterIds } from '../../../storage/expected-cluster.ts';
+import { isSharedShard } from '../../../storage/engines.ts';
 import { shellLine } from '../../dev/processes.ts';
 import { CommandError, Exit } from '../../exit.ts';
 import { type Manifest, readVerified } from '../../maintenance/manifest.ts';
@@ -79,7 +80,7 @@ async function checkBackup(
   { cluster, shards }: Manifest,
   mayReplace: boolean,
 ): Promise<void> {
-  if (shards.length > 1 || shards[0].name !== SHARD || shards[0].engine !== 'etcd') {
+  if (shards.length > 1 || shards[0].name !== SHARD || !isSharedShard(shards[0])) {
     const found = shards.map(({ name, engine }) => `${name} (${engine})`).join(', ');
     throw new CommandError(
       Exit.dataError,

@@ -1,6 +1,7 @@
 /** The machine on which a step of a restore runs. */
 import { existsSync } from 'node:fs';
 import type { ShardSettings } from '../../../platform/config/shards.ts';
+import { isSharedShard } from '../../../storage/engines.ts';
 import { CommandError, Exit } from '../../exit.ts';
 import { readTargets, type Targets } from '../../maintenance/targets.ts';
 import { FILES, installed, SETTINGS_FOLDER, SHARD } from '../machine-files.ts';
@@ -19,7 +20,7 @@ export const OTHER_SETUPS = 'Use holdfast shards restore: see docs/operating/bac
 export async function openSite(): Promise<Site> {
   await useServiceSettings();
   const targets = readTargets({});
-  const hasShard = targets.shards.some(({ name, engine }) => name === SHARD && engine === 'etcd');
+  const hasShard = targets.shards.some((shard) => shard.name === SHARD && isSharedShard(shard));
   if (!hasShard || !existsSync(installed(FILES.etcdCa)))
     throw new CommandError(Exit.usage, `holdfast cluster has not set up this machine. ${OTHER_SETUPS}`);
   return { ...identityOf(SETTINGS_FOLDER), targets };
