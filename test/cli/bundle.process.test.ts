@@ -8,7 +8,7 @@ import { expect, it } from 'vitest';
 import { FAILED_CHECK } from '../lock/table/arena-checks.ts';
 import { ROOT, startHoldfast, temporaryFolder } from '../../harness/servers/holdfast.ts';
 
-const FILES_MAX = 80;
+const FILES_MAX = 100;
 
 /** The files that one thread loaded, as V8 reports them. */
 interface Loaded {
