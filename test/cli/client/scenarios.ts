@@ -23,7 +23,7 @@ const SCENARIOS: readonly Scenario[] = [
   [
     'the environment',
     String.raw`env -i z=1 'a.b=c=d' 'BASH_FUNC_f%%=() { :; }' IFS=x PWD=/nowhere "L=$(printf 'caf\351')" E0= \
-      PATH="$PATH" HOLDFAST_URL="$HOLDFAST_URL" $RUN env | grep -Eav '^(PATH|HOLDFAST_(URL|LOCK|FENCING_TOKEN|OWNER))='`,
+      PATH="$PATH" HOLDFAST_URL="$HOLDFAST_URL" $RUN env | grep -Eav '^(PATH|HOLDFAST_(URL|LOCK|FENCING_TOKEN|RUN_OWNER))='`,
     /^z=1\na\.b=c=d\nBASH_FUNC_f%%=\(\) { :; }\nIFS=x\nPWD=\/nowhere\nL=café\nE0=\n$/,
   ],
   [
