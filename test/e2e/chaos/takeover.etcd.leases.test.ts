@@ -126,7 +126,7 @@ test.skipIf(etcdMissing)(
     first = await stage.start(PATIENT);
     second = await stage.spawn({ ...PATIENT, env: { NODE_OPTIONS: `--import ${PRELOAD}` } });
     await second.listening();
-    const acquires = NAMES.map((name) => ({ op: 'acquire', name, ttlMs: 60_000 }));
+    const acquires = NAMES.map((name) => ({ op: 'acquire', name, ttlMs: 600_000 }));
     const { results } = (await new HttpClient(first.url).batch(acquires)).body;
     // A handover leaves checkpoints.
     await first.stop();

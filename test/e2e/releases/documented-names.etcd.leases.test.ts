@@ -45,7 +45,7 @@ async function apiOf({ server }: Version): Promise<string[]> {
 async function commandsOf({ program }: Version): Promise<string[]> {
   const script = await holdfastOf(program, ['completion', 'bash'], program);
   return [...script.matchAll(/'(.*)'\) words='(.*)'/g)].flatMap(([, command, words]) =>
-    words.split(' ').map((word) => `holdfast ${command} ${word}`),
+    ['', ...words.split(' ')].map((word) => `holdfast ${command} ${word}`),
   );
 }
 
