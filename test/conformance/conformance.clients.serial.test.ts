@@ -25,6 +25,7 @@ await import('./scenarios/owners.ts');
 await import('./scenarios/together.ts');
 // These send thousands of requests, so they run one file at a time, after the scenarios with short TTLs.
 await import('./scenarios/early-releases.ts');
+await import('./scenarios/large-sessions.ts');
 await import('./scenarios/groups.ts');
 await import('./scenarios/queues.ts');
 await import('./scenarios/growth.ts');

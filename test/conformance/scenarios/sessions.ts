@@ -1,7 +1,7 @@
 /** Locks that live and end together. */
 import { expect } from 'vitest';
 import { pause } from '../../../harness/servers/holdfast.ts';
-import { expectEndsFirst, namesBelow, scenario, untilFree, untilQueued, WAIT } from '../stage.ts';
+import { expectEndsFirst, scenario, untilFree, untilQueued, WAIT } from '../stage.ts';
 
 scenario('a session renews its locks, and its end releases them', async ({ client, witness, name }) => {
   const session = await client.session(3_000);
@@ -42,22 +42,6 @@ scenario('a forced release ends one lock, and not its session', async ({ client,
   await session.acquire(name);
   await session.release();
   await untilFree(`${name}/other`);
-});
-
-scenario('after a reconnect, the next keep-alive reveals a forced release, at any size', async (scene) => {
-  const { client, relay, witness, name } = scene;
-  const session = await client.session(9_000);
-  const others = await session.acquireAll(namesBelow(name, 1_500));
-  const lock = await session.acquire(name);
-  relay.reset();
-  await client.get(name);
-  await witness.forceRelease(name, { reason: 'test' });
-  const forcedAt = performance.now();
-  expect(await lock.lost()).toMatch(/^(forced|not_held)$/);
-  // Without a keep-alive in this time, the session would have ended.
-  expect(performance.now() - forcedAt).toBeLessThan(9_000);
-  expect(await others.remainingMs()).toBeGreaterThan(0);
-  await session.release();
 });
 
 scenario('a lock that keep-alives have renewed is lost with its session', async ({ client, relay, name }) => {

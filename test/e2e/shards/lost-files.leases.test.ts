@@ -89,8 +89,8 @@ it.each(['data.mdb', 'lock.mdb'])(
     await start();
     writeFileSync(at('s0', file), readFileSync(join(folder, 'copy', 's0', file)), { flag: 'r+' });
     await acquireAll(server, 'c').catch(() => undefined);
-    await server.ended;
-    expect(readdirSync(at('s0')), server.output).toContain('data.mdb.replaced');
+    const ending = JSON.stringify(await server.ended);
+    expect(readdirSync(at('s0')), `${server.output}${ending}`).toContain('data.mdb.replaced');
     expect(existsSync(at('s0', 'data.mdb'))).toBe(false);
     server = await spawnHoldfast({ folder });
     expect((await server.ended).code).toBe(78);
