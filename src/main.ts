@@ -37,7 +37,7 @@ import { FrontCore } from './api/wiring/front-core.ts';
 import { Diagnosis } from './api/health/diagnosis.ts';
 import { COUNTED_PROBLEMS } from './api/health/problems.ts';
 import { HostCheck } from './api/transports/http/host-check.ts';
-import { expireClaims } from './api/multi-step/expire.ts';
+import { type ClaimCounts, countClaims, expireClaims } from './api/multi-step/expire.ts';
 import { Outages } from './cluster/routing/outages.ts';
 import { callOwner } from './api/relay/owner-call.ts';
 import { type Owners, RelayedTrail } from './api/relay/relayed-trail.ts';
@@ -107,6 +107,7 @@ export interface Server {
 export interface TestServer {
   readonly url: string;
   replaceCallers(callers: Callers): void;
+  count(namespace: string, name: string): Promise<ClaimCounts>;
   /** See `expireClaims`. */
   expire(namespace: string, name: string): Promise<number>;
 }
@@ -198,6 +199,7 @@ export async function serveTests(
   return {
     url: listeningUrl(settings, port),
     replaceCallers: (callers) => void front.replaceCallers(callers),
+    count: (namespace, name) => countClaims(core.coordinators.calls, namespace, name),
     expire: (namespace, name) => expireClaims(core.coordinators.calls, namespace, name),
   };
 }

@@ -46,6 +46,10 @@ type Client struct {
 // New returns a client for the service at url, which may list several URLs, separated by commas. It
 // connects at its first call, and reconnects by itself.
 func New(url string, options ...Option) (*Client, error) {
+	return newClient(append([]Option{WithURLs(url)}, options...))
+}
+
+func newClient(options []Option) (*Client, error) {
 	if err := checkProcessOwner(); err != nil {
 		return nil, err
 	}
@@ -54,10 +58,13 @@ func New(url string, options ...Option) (*Client, error) {
 	s.lookUp = func(ctx context.Context, host string) ([]net.IPAddr, error) {
 		return net.DefaultResolver.LookupIPAddr(ctx, host)
 	}
-	for _, option := range append([]Option{WithURLs(url), WithAPIKey(""), WithDefaults(TTL(defaultTTL))}, options...) {
+	for _, option := range append([]Option{WithDefaults(TTL(defaultTTL))}, options...) {
 		if err := option(s); err != nil {
 			return nil, err
 		}
+	}
+	if s.key == nil {
+		s.key = func(context.Context) (string, error) { return "", nil }
 	}
 	c := &Client{held: map[string]*Lock{}, bound: map[string]*Lock{}, firings: map[*Lock]bool{}}
 	c.subscriptions, c.queues = map[string]*subscription{}, map[string]*longQueue{}

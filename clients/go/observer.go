@@ -42,6 +42,11 @@ type Observation interface {
 	Done(outcome string)
 }
 
+// A RejectionObserver is an [Observation] that also gets the error of an acquire, just before Acquired.
+type RejectionObserver interface {
+	Rejected(*Error)
+}
+
 // WithObserver reports the client's acquires, and how their locks end.
 func WithObserver(observer Observer) Option {
 	return func(s *settings) error {
@@ -64,6 +69,7 @@ type hold struct {
 	report  *report
 	once    sync.Once
 	endedAt time.Time // guarded by the connection's mutex
+	isLost  bool      // only valid once reportEnd has returned
 }
 
 // acquireOne is the way of all single locks that the program asks for.
@@ -119,6 +125,9 @@ func (c *Client) observe(ctx context.Context, subject Subject, acquire func(cont
 	waited, outcome, fencingToken := time.Since(startedAt), "acquired", uint64(0)
 	if e, isOwn := errors.AsType[*Error](err); isOwn {
 		outcome = e.Code
+		if observer, wantsIt := r.observation.(RejectionObserver); wantsIt {
+			r.guard(func() { observer.Rejected(e) })
+		}
 	} else if err != nil {
 		outcome = "cancelled"
 	} else if subject.Kind != "group" {
@@ -179,11 +188,12 @@ func (l *Lock) reportEnd() {
 			outcome = cmp.Or(l.session.ended, outcome)
 		}
 		l.client.conn.mu.Unlock()
+		l.hold.isLost = outcome != "released" && outcome != "detached"
 		r := l.hold.report
 		r.guard(func() { r.observation.LockEnded(outcome, held) })
 		switch {
 		case r.isFiring:
-		case outcome != "released" && outcome != "detached":
+		case l.hold.isLost:
 			r.finish("lock_lost")
 		case r.held.Add(-1) == 0:
 			r.finish("completed")
@@ -191,18 +201,19 @@ func (l *Lock) reportEnd() {
 	})
 }
 
-// reportFiring takes the result of [Client.Once], after its work has begun.
-func (l *Lock) reportFiring(hasReturned bool, err error) {
+// reportFiring takes the result of [Client.Once], after the release. Unless the work has succeeded, the error may
+// be about another lock.
+func (l *Lock) reportFiring(hasSucceeded bool, err error) {
 	if l.hold == nil {
 		return
 	}
 	outcome := "failed"
-	if e, isOwn := errors.AsType[*Error](err); isOwn && e.Code == "not_recorded" {
+	if e, isOwn := errors.AsType[*Error](err); hasSucceeded && isOwn {
 		outcome = e.Code
-	} else if errors.Is(err, ErrLockLost) && l.cancellation() == nil {
-		outcome = "lock_lost"
-	} else if hasReturned && err == nil {
+	} else if hasSucceeded {
 		outcome = "completed"
+	} else if l.hold.isLost {
+		outcome = "lock_lost"
 	}
 	l.hold.report.finish(outcome)
 }

@@ -45,8 +45,8 @@ func (c *Client) Once(ctx context.Context, name, key string, work func(context.C
 	if err != nil {
 		return false, err
 	}
-	// If work panics, ran is still false.
-	defer func() { lock.reportFiring(ran, err) }()
+	hasSucceeded := false
+	defer func() { lock.reportFiring(hasSucceeded, err) }()
 	// If this release fails, it goes on in the background. After recordSuccess it does nothing.
 	defer lock.Release(ctx)
 	// The lock stays held after ctx has ended, so that the next caller does not start while this one stops.
@@ -65,6 +65,7 @@ func (c *Client) Once(ctx context.Context, name, key string, work func(context.C
 		return true, err
 	}
 	lock.callersContext.Store(nil)
+	hasSucceeded = true
 	return true, c.await(context.Background(), lock.recordSuccess, func() {})
 }
 

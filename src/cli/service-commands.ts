@@ -202,10 +202,11 @@ It prints {"version":…,"url":…} when it is ready. It then reads one JSON com
 for each, with the command's "id" if it has one. The response to a command that fails has "error".
 
   {"command":"open"}                          returns "service", "url" and "apiKey" of a new, empty service
-  {"command":"expire","service":1,"name":…}   ends all claims on the lock, as if their TTLs had passed
+  {"command":"count","service":1,"name":…}    returns the lock's numbers of "holders" and "waiters"
+  {"command":"expire","service":1,"name":…}   ends the lock's claims as if their TTLs had passed; waits 2 s for one
   {"command":"startOutage","service":1}       cuts the service's connections, and lets no new one through
   {"command":"endOutage","service":1}
-  {"command":"reset","service":1}             empties the service and ends its outage; the URL and key stay
+  {"command":"reset","service":1}             empties the service, cuts its connections and ends its outage
   {"command":"close","service":1}
 `,
     )

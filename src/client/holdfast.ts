@@ -5,6 +5,7 @@ import { type ApiKey, apiKeyOf } from './transport/api-key.ts';
 import { callOnce } from './locks/single-call.ts';
 import { PLAIN_PARAMS } from './transport/call.ts';
 import * as Op from './protocol/ops.ts';
+import { trustFromEnv, variable } from './environment.ts';
 import { badRequest, quote } from './errors.ts';
 import { adopt, releaseByToken, renewByToken } from './locks/by-token.ts';
 import type { CloseOptions } from './locks/closing.ts';
@@ -159,7 +160,7 @@ export interface Renewed {
  * client that holds a lock does.
  *
  * It disconnects after 30 idle seconds, and background releases delay the exit by 3 seconds at most. An
- * invalid option is a `bad_request`, and an unknown one causes a `HoldfastWarning`.
+ * invalid or unknown option is a `bad_request`.
  */
 export class Holdfast extends Locks implements AsyncDisposable {
   readonly #keeper: Keeper;
@@ -203,6 +204,19 @@ export class Holdfast extends Locks implements AsyncDisposable {
     this.#keeper = keeper;
     this.#defaults = defaults;
     this.#servers = urls.map((url) => ({ url, apiKey }));
+  }
+
+  /**
+   * Creates a client from `HOLDFAST_URL`, `HOLDFAST_API_KEY` and `HOLDFAST_CLUSTER_ID`, unless `options` replace
+   * them. This client alone also trusts the authority in `HOLDFAST_CA`. Throws if there is no address.
+   */
+  static fromEnv(options: Partial<HoldfastOptions> = {}): Holdfast {
+    checkClientOptions(options);
+    const url = options.url ?? variable('HOLDFAST_URL', urlsOf);
+    if (url === undefined) throw badRequest('HOLDFAST_URL is not set; example: http://127.0.0.1:7420');
+    const apiKey = options.apiKey ?? variable('HOLDFAST_API_KEY', apiKeyOf);
+    const clusterId = options.clusterId ?? variable('HOLDFAST_CLUSTER_ID', checkClusterId);
+    return new Holdfast({ ...options, url, apiKey, clusterId }, systemHost(trustFromEnv()));
   }
 
   /** Opens a session. Locks that are acquired through it live and end together. */
@@ -394,7 +408,7 @@ function routesDirectly(
   return false;
 }
 
-function checkClientOptions(options: HoldfastOptions): void {
+function checkClientOptions(options: Partial<HoldfastOptions>): void {
   // A string is probably the URL, which may contain a password, so the message does not show it.
   if (typeof options === 'string') throw badRequest('the options of Holdfast must be an object: { url }');
   checkOptions('Holdfast', options, [
@@ -412,16 +426,18 @@ function checkClientOptions(options: HoldfastOptions): void {
   ]);
   const { clusterId, transport, tracer, earlyRelease = true } = options;
   if (typeof earlyRelease !== 'boolean') throw wrong('earlyRelease', 'true or false', earlyRelease);
-  if (clusterId !== undefined && !isClusterId(clusterId)) {
-    // The value may be a misplaced API key, so the message does not show it.
-    throw badRequest('clusterId must be a string of 16 lower-case hex digits');
-  }
+  if (clusterId !== undefined) checkClusterId(clusterId);
   if (typeof (transport ?? openWebSocket) !== 'function') {
     throw wrong('transport', 'the export http of holdfast/client/http', transport);
   }
   if (tracer && typeof tracer.startActiveSpan !== 'function') {
     throw wrong('tracer', 'an OpenTelemetry tracer', tracer);
   }
+}
+
+function checkClusterId(id: string): void {
+  // The value may be a misplaced API key, so the message does not show it.
+  if (!isClusterId(id)) throw badRequest('clusterId must be a string of 16 lower-case hex digits');
 }
 
 export function isClusterId(id: unknown): boolean {

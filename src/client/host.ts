@@ -1,12 +1,14 @@
 /** The clock, timers and sockets of Node or of a browser. */
 import { clockOf } from './locks/deadline.ts';
+import { inNoRequest } from './no-request.ts';
 import { warn } from './options.ts';
 import { sendHttp } from './transport/any-socket.ts';
 import type { Host } from './transport/host.ts';
 import { openSocket } from './transport/socket.ts';
+import type { Trust } from './transport/web-socket.ts';
 import { Timers, TURN_END } from './timers.ts';
 
-export function systemHost(): Host {
+export function systemHost(trust?: Trust): Host {
   const timers = new Timers();
   const clock = clockOf(
     () => performance.now(),
@@ -19,11 +21,12 @@ export function systemHost(): Host {
       return clock();
     },
     // Node warns about a negative delay.
-    after: (delayMs, run) => timers.start(Math.max(0, delayMs), run),
+    after: (delayMs, run) => inNoRequest(() => timers.start(Math.max(0, delayMs), run)),
     atTurnEnd: (run) => void timers.start(TURN_END, run),
     warn,
     random: Math.random,
-    openSocket,
-    sendHttp,
+    openSocket: (url, apiKey, events, turn, protocols) =>
+      inNoRequest(() => openSocket(url, apiKey, events, turn, protocols, trust)),
+    sendHttp: (url, request) => sendHttp(url, request, trust),
   };
 }

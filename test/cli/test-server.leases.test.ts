@@ -2,6 +2,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtemp, readdir } from 'node:fs/promises';
+import { connect } from 'node:net';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
@@ -150,6 +151,17 @@ describe('a running test server', () => {
       expect(await client().tryAcquire('a')).toBeNull();
     });
 
+    test('waits for a holder', async () => {
+      const { client, expire } = await open();
+      const one = client();
+      await one.get('a');
+      const expiring = expire('a');
+      await pause(50);
+      const lock = await one.acquire('a');
+      await expiring;
+      expect(await lossOf(lock)).toBe('expired');
+    });
+
     test('says that nobody holds the lock, or that its name is invalid', async () => {
       const { tell } = await open();
       expect(await tell('expire', { name: 'a' })).toEqual({
@@ -205,6 +217,30 @@ describe('a running test server', () => {
       await tell('reset');
       await lossOf(lock);
     }
+  });
+
+  test('count returns the holders and waiters of its own service', async () => {
+    const [{ client, tell }, other] = [await open(), await open()];
+    const one = client();
+    await Promise.all([1, 2].map(() => one.acquire('a', { mode: 'shared' })));
+    one.acquire('a', { waitMs: 300_000 }).catch(() => undefined);
+    await until(async () => expect(await tell('count', { name: 'a' })).toEqual({ holders: 2, waiters: 1 }));
+    expect(await other.tell('count', { name: 'a' })).toEqual({ holders: 0, waiters: 0 });
+  });
+
+  test('a reset ends the requests that wait for an old claim', async () => {
+    const { client, tell, url, apiKey } = await open();
+    await client().acquire('a');
+    const socket = connect(Number(new URL(url).port), '127.0.0.1').on('error', () => {});
+    const body = '{"waitMs":300000}';
+    const headers = `host: localhost\r\nauthorization: Bearer ${apiKey}\r\ncontent-type: application/json`;
+    socket
+      .resume()
+      .write(`POST /v1/locks/a HTTP/1.1\r\n${headers}\r\ncontent-length: ${body.length}\r\n\r\n${body}`);
+    await until(async () => expect(await tell('count', { name: 'a' })).toEqual({ holders: 1, waiters: 1 }));
+    await tell('reset');
+    expect(await tell('count', { name: 'a' })).toEqual({ holders: 0, waiters: 0 });
+    await until(() => expect(socket.closed).toBe(true));
   });
 
   test('a closed service takes no connection and no command', async () => {

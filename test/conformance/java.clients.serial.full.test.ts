@@ -77,7 +77,7 @@ function stoppingProgramOf(guide: string): string {
     try { Thread.sleep(600_000); } catch (InterruptedException e) { Thread.sleep(300); }`;
   return `package shop; ${GUIDE_IMPORTS.map((name) => `import ${name}.*;`).join('')}
     ${jobs
-      .replace('"http://127.0.0.1:7420"', 'System.getenv("HOLDFAST_TEST_URL")')
+      .replace('Holdfast.fromEnv()', 'Holdfast.connect(System.getenv("HOLDFAST_TEST_URL"))')
       .replace('0 */15 * * * *', '* * * * * *')
       .replace('"invoices"', () => '"${job}"')
       .replace(/\{\s*System\.out.*/, `throws Exception { ${work}`)}
@@ -256,10 +256,9 @@ describe.skipIf(javaMissing).concurrent('Java', () => {
 
   test("the guide's examples run, and it names the version that is built", async () => {
     expect(report).toContain(`holdfast-client-${/<version>(.*)</.exec(guide)![1]}.jar`);
-    expect((await run(folder.path, [...java, 'Guide'])).trim().split('\n')).toEqual([
-      expect.stringMatching(/^saving with fencing token \d{16}$/),
-      'sending invoices',
-    ]);
+    expect(
+      (await run(folder.path, [...java, 'Guide'], { HOLDFAST_URL: server.url })).trim().split('\n'),
+    ).toEqual([expect.stringMatching(/^saving with fencing token \d{16}$/), 'sending invoices']);
   });
 
   test('the beans for moving from Redis take the locks of each round, under the keys that Redis has', async () => {

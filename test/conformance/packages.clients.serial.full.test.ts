@@ -63,7 +63,10 @@ describe.skipIf(pythonMissing).concurrent('Python', () => {
     const outputOf = async (page: string): Promise<string> => {
       // The election runs until SIGTERM, in recipes.clients.serial.full.test.ts.
       const blocks = (await codeBlocks(page, 'python')).filter((code) => !code.includes('.campaign('));
-      return run(folder.path, [PYTHON, '-c', blocks.join('\n')], { PYTHONPATH: site });
+      return run(folder.path, [PYTHON, '-c', blocks.join('\n')], {
+        PYTHONPATH: site,
+        HOLDFAST_URL: server.url,
+      });
     };
     expect((await outputOf('docs/guides/python.md')).split('\n')).toEqual([
       expect.stringMatching(/^saving order-1 with fencing token \d{16}$/),
@@ -91,7 +94,9 @@ describe.skipIf(goMissing).concurrent('Go', () => {
     await writeFile(join(module, 'main.go'), program);
     await writeFile(join(module, 'fragments/main.go'), rest);
     await run(module, ['sh', '-ec', `go mod init example\n${install}`], { CHECKOUT: ROOT });
-    expect(await run(module, ['go', 'run', '.'])).toMatch(/^saving with fencing token \d{16}\n$/);
+    expect(await run(module, ['go', 'run', '.'], { HOLDFAST_URL: server.url })).toMatch(
+      /^saving with fencing token \d{16}\n$/,
+    );
     expect(await run(module, ['go', 'run', './fragments'])).toMatch(
       /^leadership 1\nleadership 2\norder-3 \d+\n$/,
     );

@@ -77,7 +77,8 @@ function lineOf({
   const pairs = Object.entries(attributes).map(([key, value]) => {
     expect(key).toMatch(/^holdfast\./);
     const isToken = key === 'holdfast.fencing_token' && typeof value === 'number' && value > 0;
-    return (isToken ? key : `${key}=${value}`).replace('holdfast.', '');
+    const isDefaultOwner = key === 'holdfast.holder' && /^.+@.+:\d+$/.test(String(value));
+    return (isToken || isDefaultOwner ? key : `${key}=${value}`).replace('holdfast.', '');
   });
   const sorted = pairs.toSorted((a, b) => (a.split('=')[0] < b.split('=')[0] ? -1 : 1));
   return [name, ...sorted, ...(isError ? ['ERROR'] : [])].join(' ');

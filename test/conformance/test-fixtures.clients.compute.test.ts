@@ -1,9 +1,10 @@
 /** The test fixtures for Python, Go and Java: their own tests, and the examples of their page. */
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { describe, expect, test } from 'vitest';
+import { beforeAll, describe, expect, test } from 'vitest';
 import { ROOT } from '../../harness/servers/holdfast.ts';
 import { copyJavaSources, MAVEN_FLAGS } from '../../harness/servers/programs/java.ts';
+import { provideVirtualEnvironment, PYTHON_TEST_PLUGINS } from '../../harness/servers/programs/languages.ts';
 import { useFolder } from '../folder.ts';
 import {
   GO_CLIENT,
@@ -23,17 +24,44 @@ const JAVA_IMPORTS = [
   'org.springframework.boot.test.context',
   'org.springframework.test.context',
 ];
-/** An application that builds its client at import. The second test finds nothing of the first. */
-const PYTHON_APPLICATION = `
-import os, pytest
+/** Its settings make the client, before any conftest.py. The second test finds nothing of the first. */
+const DJANGO_APPLICATION = {
+  'settings.py': `
+import os
 from holdfast import Holdfast
 
-locks = Holdfast(os.environ["HOLDFAST_URL"], api_key=os.environ["HOLDFAST_API_KEY"])
+LOCKS = Holdfast.from_env()
+INHERITED = {"HOLDFAST_CA", "HOLDFAST_CLUSTER_ID"} & os.environ.keys()
+`,
+  'test_b.py': `
+import pytest
+from django.conf import settings
 
-@pytest.mark.parametrize("turn", [1, 2])
+@pytest.mark.parametrize("turn", [1, 2, 3])
 def test_empty(turn):
-    assert locks.once("job", "today", lambda lock: None).ran
-    assert locks.try_acquire("left")
+    assert not settings.INHERITED
+    assert settings.LOCKS.once("job", "today", lambda lock: None).ran
+    assert settings.LOCKS.try_acquire("left")
+
+def test_same_service(holdfast_service):
+    assert settings.LOCKS.try_acquire("left")
+    assert not holdfast_service.client().try_acquire("left")
+`,
+};
+/** The developer's shell has these. Nothing can listen on port 0. */
+const REAL_SERVER = { HOLDFAST_URL: 'http://127.0.0.1:0', HOLDFAST_CA: 'missing', HOLDFAST_CLUSTER_ID: 'x' };
+const MOVED_CLOCKS = `
+import datetime, freezegun, pytest, time_machine
+
+@pytest.mark.parametrize("travel", [freezegun.freeze_time, time_machine.travel])
+def test_a_year_later(holdfast_service, travel):
+    client = holdfast_service.client(ttl=3600)
+    with client.lock_all(["a", "b"]) as group, client.lock("c") as lock:
+        with travel(datetime.datetime.now() + datetime.timedelta(days=365)):
+            lock.renew()
+            group.assert_held()
+            with pytest.raises(Exception, match="has 1 holders"):
+                holdfast_service.wait_for("c", holders=0, timeout=0.1)
 `;
 
 const folder = useFolder();
@@ -55,15 +83,36 @@ describe.skipIf(pythonMissing)('Python', () => {
 
   test('its own tests pass', () => run(PYTHON_CLIENT, [...pytest, 'tests/test_testing.py']));
 
-  test('the installed package runs the examples', async () => {
-    const site = join(folder, 'site');
-    const offline = ['--no-index', '--no-deps', '--no-build-isolation', '--no-compile'];
-    await run(folder, [PYTHON, '-m', 'pip', 'install', ...offline, '--target', site, PYTHON_CLIENT]);
-    const env = { ...PROGRAM, PYTHONPATH: site };
-    const [tests, conftest] = await codeBlocks('testing.md', 'python');
-    expect(await run(await project('plain', { 'test_a.py': tests }), pytest, env)).toContain('2 passed');
-    const files = { 'conftest.py': conftest, 'test_a.py': tests, 'test_b.py': PYTHON_APPLICATION };
-    expect(await run(await project('application', files), pytest, env)).toContain('4 passed');
+  describe('the installed package', () => {
+    let env: NodeJS.ProcessEnv;
+    let withPlugins: string[];
+    beforeAll(async () => {
+      const site = join(folder, 'site');
+      const offline = ['--no-index', '--no-deps', '--no-build-isolation', '--no-compile'];
+      await run(folder, [PYTHON, '-m', 'pip', 'install', ...offline, '--target', site, PYTHON_CLIENT]);
+      env = { ...PROGRAM, ...REAL_SERVER, PYTHONPATH: site };
+      withPlugins = [(await provideVirtualEnvironment(PYTHON_TEST_PLUGINS)).path, ...pytest.slice(1)];
+    });
+
+    test('runs the examples, and keeps locks while the clock moves', async () => {
+      const [tests] = await codeBlocks('testing.md', 'python');
+      const path = await project('plain', { 'test_a.py': tests, 'test_b.py': MOVED_CLOCKS });
+      expect(await run(path, withPlugins, env)).toMatch(/\b\d+ passed in/);
+    });
+
+    test.for([[[]], [['-n', '2']]])("points Django's settings at its service, with %j", async ([flags]) => {
+      const [settings] = await codeBlocks('testing.md', 'toml');
+      const path = await project('django', { 'pyproject.toml': settings, ...DJANGO_APPLICATION });
+      expect(await run(path, [...withPlugins, '--ds', 'settings', ...flags], env)).toMatch(/\b\d+ passed in/);
+    });
+
+    test('runs no test if something has replaced the address', async () => {
+      const path = await project('replaced', {
+        'pyproject.toml': (await codeBlocks('testing.md', 'toml'))[0],
+        'test_a.py': `import os\nos.environ["HOLDFAST_URL"] = "${REAL_SERVER.HOLDFAST_URL}"\ndef test_a(): pass`,
+      });
+      await expect(run(path, pytest, env)).rejects.toThrow('has replaced HOLDFAST_URL');
+    });
   });
 });
 

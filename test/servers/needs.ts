@@ -15,6 +15,7 @@ import {
   provideStaticcheck,
   provideVirtualEnvironment,
   PYTHON_HOSTS,
+  PYTHON_TEST_PLUGINS,
 } from '../../harness/servers/programs/languages.ts';
 import { provideElasticsearch } from '../../harness/servers/programs/elasticsearch.ts';
 import {
@@ -67,7 +68,9 @@ export const NEEDS: readonly (readonly [paths: RegExp, needs: readonly Need[]])[
   // Without root, these tests are skipped.
   [/\.network\./, process.getuid?.() === 0 ? ['PORCUPINE', ...tools('ip', 'nft')] : []],
   [/cluster\.network\.serial\.full/, process.getuid?.() === 0 ? tools('etcdctl', 'etcdutl') : []],
-  [/(conformance|table)\.clients/, [() => buildJavaProgram(JAVA_DRIVER)]],
+  [/(conformance|table|environment)\.clients/, [() => buildJavaProgram(JAVA_DRIVER)]],
+  [/environment\.clients/, tools('bun', 'deno')],
+  [/test-fixtures\.clients/, [() => provideVirtualEnvironment(PYTHON_TEST_PLUGINS)]],
   [/telemetry\.clients/, [() => buildJavaProgram(JAVA_PLAYER)]],
   [/nginx\.etcd|commands\.bench|conformance\.clients/, ['NGINX']],
   [/(python-hosts|frameworks)\.clients/, ['PYTHON_HOSTS']],

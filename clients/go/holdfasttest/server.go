@@ -24,6 +24,8 @@ type response struct {
 	Service int    `json:"service"`
 	URL     string `json:"url"`
 	APIKey  string `json:"apiKey"`
+	Holders int    `json:"holders"`
+	Waiters int    `json:"waiters"`
 	Error   string `json:"error"`
 }
 
@@ -38,9 +40,18 @@ type server struct {
 
 var sharedServer = sync.OnceValues(startServer)
 
+// The server outlives the test that starts it, so it gets nothing that this test has changed.
+var (
+	environment      = os.Environ()
+	folder, _        = os.Getwd()
+	namedProgram     = os.Getenv("HOLDFAST_PROGRAM")
+	programOnPath, _ = exec.LookPath("holdfast")
+)
+
 func startServer() (*server, error) {
-	process := exec.Command(cmp.Or(os.Getenv("HOLDFAST_PROGRAM"), "holdfast"), "test-server")
-	process.Stderr = os.Stderr
+	// TestMain may have named a program since.
+	process := exec.Command(cmp.Or(os.Getenv("HOLDFAST_PROGRAM"), namedProgram, programOnPath, "holdfast"), "test-server")
+	process.Env, process.Dir, process.Stderr = environment, folder, os.Stderr
 	input, err := process.StdinPipe()
 	if err != nil {
 		return nil, err
@@ -51,7 +62,8 @@ func startServer() (*server, error) {
 	}
 	if err := process.Start(); err != nil {
 		return nil, fmt.Errorf("%w. Unpack a release's archive, and put its bin/holdfast on the PATH or "+
-			"its absolute path in HOLDFAST_PROGRAM (docs/guides/installing.md)", err)
+			"its absolute path in HOLDFAST_PROGRAM. On macOS, install the server's npm tarball instead "+
+			"(docs/guides/installing.md)", err)
 	}
 	s := &server{process: process, input: json.NewEncoder(input), output: json.NewDecoder(output)}
 	_, err = s.read()
@@ -71,8 +83,7 @@ func (s *server) read() (r response, err error) {
 	if err := s.output.Decode(&r); err != nil {
 		s.process.Process.Kill()
 		s.process.Wait()
-		return r, fmt.Errorf("%v has ended with %v (%w); see its standard error. Versions up to 0.13.0 "+
-			"lack that command", s.process, s.process.ProcessState, err)
+		return r, fmt.Errorf("%v has ended with %v (%w); see its standard error", s.process, s.process.ProcessState, err)
 	}
 	if r.Error != "" {
 		return r, errors.New(r.Error)

@@ -10,10 +10,14 @@
 package holdfasttest
 
 import (
+	"fmt"
 	"testing"
+	"time"
 
 	"holdfast.example/holdfast"
 )
+
+const pollInterval = 10 * time.Millisecond
 
 // Service shares no lock, session or firing with other services, so tests can run in parallel. It is safe
 // for concurrent use. A method that fails calls Fatal of the test that the service was made for.
@@ -46,8 +50,23 @@ func (s *Service) Client(options ...holdfast.Option) *holdfast.Client {
 	return client
 }
 
+// WaitFor waits until the lock has exactly these numbers of holders and waiters. The test fails at the timeout.
+func (s *Service) WaitFor(name string, holders, waiters int, timeout time.Duration) {
+	s.t.Helper()
+	for giveUpAt := time.Now().Add(timeout); ; time.Sleep(pollInterval) {
+		found := s.send(command{Command: "count", Name: &name})
+		if found.Holders == holders && found.Waiters == waiters {
+			return
+		}
+		if time.Now().After(giveUpAt) {
+			const format = "after %v, %q has %d holders and %d waiters, not %d and %d"
+			s.t.Fatal("holdfasttest:", fmt.Sprintf(format, timeout, name, found.Holders, found.Waiters, holders, waiters))
+		}
+	}
+}
+
 // Expire ends all claims on the lock as if their TTLs had passed. Their holders learn of it a moment
-// later. The test fails if nobody holds the lock.
+// later. The test fails if nobody holds the lock within two seconds.
 func (s *Service) Expire(name string) {
 	s.t.Helper()
 	s.send(command{Command: "expire", Name: &name})

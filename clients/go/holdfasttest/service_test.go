@@ -8,6 +8,7 @@ import (
 	"runtime"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -109,4 +110,34 @@ func TestAnUnusableProgramIsExplained(t *testing.T) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}
+}
+
+func TestWaitFor(t *testing.T) {
+	service := New(t)
+	client := service.Client()
+	acquire(t, client, "a")
+	go client.Acquire(t.Context(), "a", holdfast.Wait(time.Hour))
+	service.WaitFor("a", 1, 1, time.Minute)
+	if state, err := client.Get(t.Context(), "a"); err != nil || state.QueueLength != 1 {
+		t.Fatal(state, err)
+	}
+	test := &failing{TB: t}
+	var running sync.WaitGroup
+	running.Go(func() { New(test).WaitFor("a", 1, 2, 50*time.Millisecond) })
+	running.Wait()
+	if want := `"a" has 0 holders and 0 waiters, not 1 and 2`; !strings.Contains(test.message, want) {
+		t.Errorf("got %q, want %q", test.message, want)
+	}
+}
+
+func TestTheServerGetsNothingThatATestHasChanged(t *testing.T) {
+	t.Setenv("TMPDIR", "/missing")
+	t.Setenv("PATH", "/missing")
+	t.Chdir(t.TempDir())
+	server, err := startServer()
+	if err != nil {
+		t.Fatal(err)
+	}
+	server.process.Process.Signal(syscall.SIGTERM)
+	server.process.Wait()
 }

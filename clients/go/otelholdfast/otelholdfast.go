@@ -9,6 +9,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"go.opentelemetry.io/otel"
@@ -20,7 +21,10 @@ import (
 	"holdfast.example/holdfast"
 )
 
-const scope = "holdfast"
+const (
+	scope      = "holdfast"
+	lossReason = attribute.Key("holdfast.loss_reason")
+)
 
 var (
 	bucketsSeconds = []float64{0.001, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300, 3600}
@@ -68,6 +72,8 @@ type observation struct {
 	ctx     context.Context
 	work    trace.Span // may be nil
 	acquire trace.Span
+	// The reason of the first loss. It is nil while no lock is lost.
+	loss atomic.Pointer[string]
 }
 
 func (t *telemetry) observe(ctx context.Context, subject holdfast.Subject) holdfast.Observation {
@@ -94,6 +100,15 @@ func (o *observation) Traceparent() string {
 	return headers["traceparent"]
 }
 
+func (o *observation) Rejected(err *holdfast.Error) {
+	if err.Holder != nil && err.Holder.Owner != "" {
+		o.acquire.SetAttributes(attribute.String("holdfast.holder", err.Holder.Owner))
+	}
+	if err.Code == "lock_lost" {
+		o.acquire.SetAttributes(lossReason.String(err.Reason))
+	}
+}
+
 func (o *observation) Acquired(outcome string, waited time.Duration, fencingToken uint64) {
 	if fencingToken > 0 {
 		o.acquire.SetAttributes(attribute.Int64("holdfast.fencing_token", int64(fencingToken)))
@@ -108,14 +123,19 @@ func (o *observation) LockEnded(outcome string, held time.Duration) {
 	labels := o.labels(outcome)
 	o.hold.Record(o.ctx, held.Seconds(), labels)
 	if outcome != "released" && outcome != "detached" {
+		o.loss.CompareAndSwap(nil, &outcome)
 		o.losses.Add(o.ctx, 1, labels)
 	}
 }
 
 func (o *observation) Done(outcome string) {
-	if o.work != nil {
-		end(o.work, outcome)
+	if o.work == nil {
+		return
 	}
+	if reason := o.loss.Load(); reason != nil && outcome == "lock_lost" {
+		o.work.SetAttributes(lossReason.String(*reason))
+	}
+	end(o.work, outcome)
 }
 
 func (o *observation) labels(outcome string) metric.MeasurementOption {

@@ -3,6 +3,7 @@
 import contextvars
 import subprocess
 import sys
+from collections.abc import Iterator
 from contextlib import ExitStack
 from pathlib import Path
 from types import SimpleNamespace
@@ -22,9 +23,11 @@ class Recorder(SpanProcessor):
 
     def __init__(self) -> None:
         self.names: list[str] = []
+        self.statuses: list[trace.StatusCode] = []
 
     def on_end(self, span: ReadableSpan) -> None:
         self.names.append(span.name)
+        self.statuses.append(span.status.status_code)
         if self.interrupt is not None:
             raise self.interrupt
 
@@ -105,3 +108,13 @@ def test_a_block_may_end_in_another_context(
     contextvars.copy_context().run(stack.close)
     assert recorder.names == ["holdfast.acquire", "holdfast.using"]
     assert not caplog.records
+
+
+def test_a_generator_that_is_left_is_no_error(client: Holdfast, recorder: Recorder) -> None:
+    def rows() -> Iterator[int]:
+        with client.lock("a"):
+            yield 1
+
+    for _ in rows():
+        break
+    assert recorder.statuses == [trace.StatusCode.UNSET] * 2

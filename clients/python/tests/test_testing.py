@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from holdfast import ClosedError, Holdfast, LockLostError, UnavailableError
+from holdfast import ClosedError, Holdfast, LockLostError, UnavailableError, _loop
 from holdfast._pytest_plugin import holdfast_service as holdfast_service
 from holdfast.testing import HoldfastService, HoldfastServiceError
 
@@ -23,6 +23,8 @@ PATIENCE = 30
 @pytest.fixture(autouse=True)
 def program(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("HOLDFAST_PROGRAM", str(ROOT / "dist/cli/main.js"))
+    # Other files test the jumps of the wall clock, so this is restored.
+    monkeypatch.setattr(_loop, "_ignores_wall_clock", False)
 
 
 def python(code: str, **variables: str) -> subprocess.CompletedProcess[str]:
@@ -74,6 +76,21 @@ def test_expire_of_a_free_lock_fails(holdfast_service: HoldfastService) -> None:
         holdfast_service.expire("a")
 
 
+def test_wait_for_sees_a_waiter_or_names_what_it_found(holdfast_service: HoldfastService) -> None:
+    async def queue_up() -> None:
+        client = holdfast_service.async_client(ttl=TTL)
+        lock = await client.acquire("a")
+        waiting = asyncio.create_task(client.acquire("a", wait=TTL))
+        await holdfast_service.async_wait_for("a", waiters=1, timeout=PATIENCE)
+        assert (await client.get("a")).queue_length == 1
+        await lock.release()
+        await waiting
+
+    asyncio.run(queue_up())
+    with pytest.raises(HoldfastServiceError, match="'a' has 1 holders and 0 waiters, not 0 and 0"):
+        holdfast_service.wait_for("a", holders=0, timeout=0.05)
+
+
 def test_an_outage_lasts_for_its_block(holdfast_service: HoldfastService) -> None:
     lock = holdfast_service.client(ttl=TTL, timeout=PATIENCE).acquire("a")
     with pytest.raises(UnavailableError), holdfast_service.outage():
@@ -113,6 +130,19 @@ print(len(os.listdir(os.environ["TMPDIR"])))
     ended = python(code, TMPDIR=str(tmp_path))
     assert (ended.returncode, ended.stdout, ended.stderr) == (0, "1\n", "")
     assert list(tmp_path.iterdir()) == []
+
+
+def test_the_server_gets_nothing_that_a_test_has_changed(tmp_path: Path) -> None:
+    code = """
+import os, sys
+from holdfast.testing import HoldfastService
+os.environ.clear()
+os.environ.update(TMPDIR="/missing", PATH="/missing")
+os.chdir("/")
+HoldfastService().client().acquire("a")
+"""
+    ended = python(code, TMPDIR=str(tmp_path))
+    assert (ended.returncode, ended.stderr) == (0, "")
 
 
 def test_a_forked_process_has_its_own_server(tmp_path: Path) -> None:

@@ -23,6 +23,17 @@ export const PYTHON_HOSTS = [
   'pyuwsgi',
 ];
 
+/** What the tests of applications use beside the client's fixture. */
+export const PYTHON_TEST_PLUGINS = [
+  'websockets',
+  'pytest',
+  'django',
+  'pytest-django',
+  'pytest-xdist',
+  'freezegun',
+  'time-machine',
+];
+
 /** Returns the interpreter of a virtual environment that has these packages. */
 export async function provideVirtualEnvironment(names: readonly string[] = PYTHON_TOOLS): Promise<Binary> {
   const packages = names.map(requirementOf);

@@ -14,7 +14,7 @@ import { join } from 'node:path';
 import { makeKey } from '../../platform/config/access/keys.ts';
 import { replaceFile } from '../../storage/owned-files.ts';
 import { type Credentials, newAuthority, validFor, type Validity } from '../authority.ts';
-import { INLINE_PREFIX } from '../client/trust.ts';
+import { INLINE_PREFIX } from '../../client/environment.ts';
 import { CommandError, Exit } from '../exit.ts';
 import { addEntry } from '../keys/key-file.ts';
 import { updateAddresses } from './addresses.ts';

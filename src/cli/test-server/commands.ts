@@ -6,7 +6,7 @@ const id = z.number().optional();
 const service = z.int();
 const commandSchema = z.discriminatedUnion('command', [
   z.strictObject({ id, command: z.literal('open') }),
-  z.strictObject({ id, command: z.literal('expire'), service, name: z.string() }),
+  z.strictObject({ id, command: z.enum(['count', 'expire']), service, name: z.string() }),
   z.strictObject({ id, command: z.enum(['startOutage', 'endOutage', 'reset', 'close']), service }),
 ]);
 
@@ -23,8 +23,9 @@ export async function respondTo(line: string, services: Services): Promise<objec
 
 async function run(command: z.output<typeof commandSchema>, services: Services): Promise<object> {
   if (command.command === 'open') return services.open();
-  if (command.command === 'expire') await services.expire(command.service, command.name);
-  else services[command.command](command.service);
+  if (command.command === 'count') return services.count(command.service, command.name);
+  if ('name' in command) await services.expire(command.service, command.name);
+  else await services[command.command](command.service);
   return {};
 }
 

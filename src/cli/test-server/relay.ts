@@ -12,7 +12,11 @@ const HANDSHAKE = 'GET /v1/ws';
 
 export class Relay {
   private readonly listener = createServer({ noDelay: true }, (client) => this.accept(client));
+  /** All open sockets, to clients and to the server. */
   private readonly sockets = new Set<Socket>();
+  /** Both sockets of each connection that has reached the server. */
+  private readonly passed = new WeakSet<Socket>();
+  /** Empty unless `isDown`. */
   private readonly handshakes: Socket[] = [];
   private readonly serverPort: number;
   private isDown = false;
@@ -38,6 +42,12 @@ export class Relay {
     for (const client of this.handshakes.splice(0)) if (!client.destroyed) this.pass(client);
   }
 
+  /** Resolves once the connections that have reached the server are closed. */
+  async cutPassed(): Promise<void> {
+    const cut = [...this.sockets].filter((socket) => this.passed.has(socket));
+    await Promise.all(cut.map((socket) => new Promise((closed) => socket.destroy().on('close', closed))));
+  }
+
   close(): void {
     this.listener.close();
     this.startOutage();
@@ -56,6 +66,7 @@ export class Relay {
   private pass(client: Socket): void {
     const server = connect({ host: HOST, port: this.serverPort, noDelay: true });
     this.track(server);
+    this.passed.add(client).add(server);
     client.on('error', () => server.destroy());
     server.on('error', () => client.destroy());
     client.pipe(server).pipe(client);

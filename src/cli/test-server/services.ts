@@ -5,10 +5,15 @@
  * firings, while an application that outlives its test keeps the URL and the key. What the old namespace has is left
  * to expire.
  */
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { TestServer } from '../../main.ts';
 import { checkKeysFile, makeKey } from '../../platform/config/access/keys.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { Relay } from './relay.ts';
+
+/** How long `expire` waits for a holder, such as an application that campaigns again after a reset. */
+const HOLDER_WAIT_MS = 2_000;
+const HOLDER_POLL_MS = 10;
 
 interface Service {
   readonly relay: Relay;
@@ -37,10 +42,18 @@ export class Services {
     return { service: this.lastNumber, url, apiKey };
   }
 
+  count(number: number, name: string): ReturnType<TestServer['count']> {
+    return this.server.count(this.find(number).namespace, name);
+  }
+
   async expire(number: number, name: string): Promise<void> {
     const { namespace } = this.find(number);
-    if ((await this.server.expire(namespace, name)) === 0)
-      throw new Error(`cannot expire ${JSON.stringify(name)}: nobody holds that lock`);
+    const giveUpAt = performance.now() + HOLDER_WAIT_MS;
+    while ((await this.server.expire(namespace, name)) === 0) {
+      if (performance.now() > giveUpAt)
+        throw new Error(`cannot expire ${JSON.stringify(name)}: nobody holds that lock`);
+      await sleep(HOLDER_POLL_MS);
+    }
   }
 
   startOutage(number: number): void {
@@ -51,11 +64,12 @@ export class Services {
     this.find(number).relay.endOutage();
   }
 
-  /** The server closes the key's WebSockets. Their clients reconnect, and find that their locks are lost. */
-  reset(number: number): void {
+  /** The clients reconnect, and find that their locks are lost. */
+  async reset(number: number): Promise<void> {
     const service = this.find(number);
     service.namespace = this.newNamespace();
     this.publishKeys();
+    await service.relay.cutPassed();
     service.relay.endOutage();
   }
 

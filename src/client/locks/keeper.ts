@@ -17,6 +17,7 @@ import type { Link } from '../transport/link.ts';
 import { type Closable, type CloseOptions, Closing } from './closing.ts';
 import { PendingTtls } from './pending-ttls.ts';
 import { CLOCK_CHECK_MS, NAME_CHARACTERS_MAX } from '../limits.ts';
+import { inNoRequest } from '../no-request.ts';
 import { textOf } from '../options.ts';
 import type { Timer } from '../timers.ts';
 import { CONTENDED, EXPIRED } from '../protocol/wire.ts';
@@ -105,7 +106,7 @@ export class Keeper implements ConnectionEvents {
   }
 
   notifyNow(notifier: Notifier): void {
-    if (this.#toNotify.delete(notifier)) notifier.notify();
+    if (this.#toNotify.delete(notifier)) inNoRequest(() => notifier.notify());
   }
 
   /** Sends the renewals that are due, and then calls the listeners. */

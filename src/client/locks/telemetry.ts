@@ -4,10 +4,10 @@
  * It does not import `@opentelemetry/api`, which a program may lack, or bundle. It finds the providers where the
  * API keeps them for all its copies, and looks again at each call, so a program may set them up at any time.
  */
-import { HoldfastError } from '../errors.ts';
+import { HoldfastError, LockHeldError, LockLostError } from '../errors.ts';
 import type { HeldLock } from './held-lock.ts';
 import type { Keeper } from './keeper.ts';
-import type { Lock } from './lock.ts';
+import type { Work } from './using.ts';
 import { warn } from '../options.ts';
 
 type Attributes = Record<string, string | number | boolean>;
@@ -84,6 +84,7 @@ export class Telemetry {
       const { host } = this.#keeper;
       const startedAt = host.now();
       let outcome = 'acquired';
+      let failure: unknown;
       try {
         const result = await run(guarded(() => traceparentOf(span)) ?? '');
         const locks = [result].flat() as HeldLock[];
@@ -93,35 +94,39 @@ export class Telemetry {
         return result;
       } catch (error) {
         outcome = rejectionOf(error, subject);
+        if (outcome !== 'cancelled') failure = error;
         throw error;
       } finally {
         this.#measure(subject, outcome, ({ wait, acquires }, attributes) => {
           wait.record((host.now() - startedAt) / 1000, attributes);
           acquires.add(1, attributes);
         });
-        end(span, outcome);
+        const holder = failure instanceof LockHeldError && failure.holder?.owner;
+        if (holder) guarded(() => span?.setAttribute('holdfast.holder', holder));
+        end(span, outcome, failure);
       }
     });
   }
 
   /** Runs a block or firing in its span. `run` acquires the lock, calls the function that it gets, and releases. */
-  work<T, R>(
-    subject: Subject,
-    work: (lock: Lock) => T,
-    run: (work: (lock: Lock) => T) => Promise<R>,
-  ): Promise<R> {
+  work<T, R>(subject: Subject, work: Work<T>, run: (work: Work<T>) => Promise<R>): Promise<R> {
     const name = subject.kind === 'firing' ? 'holdfast.once' : 'holdfast.using';
     return this.#inSpan(name, INTERNAL, subject, async (span) => {
-      let hasBegun = false;
+      let held: HeldLock | undefined;
+      let hasReturned = false;
       try {
-        const result = await run((lock) => {
-          hasBegun = true;
-          return work(lock);
+        const result = await run(async (lock) => {
+          held = lock as HeldLock;
+          const value = await work(lock);
+          hasReturned = true;
+          return value;
         });
-        end(span, hasBegun ? 'completed' : 'already_succeeded');
+        end(span, held ? 'completed' : 'already_succeeded');
         return result;
       } catch (error) {
-        end(span, hasBegun ? failureOf(error) : rejectionOf(error, subject));
+        // What the work has thrown may be about another lock.
+        const own = hasReturned ? error : held?.claim.loss;
+        end(span, held ? failureOf(own) : rejectionOf(error, subject), own);
         throw error;
       }
     });
@@ -204,17 +209,18 @@ function rejectionOf(error: unknown, { signal }: Subject): string {
   return error instanceof HoldfastError && error !== signal?.reason ? error.code : 'cancelled';
 }
 
-/** The outcome of work that has begun, and failed. */
+/** The outcome of work that has begun, given what has happened to its own lock. */
 function failureOf(error: unknown): string {
   const code = error instanceof HoldfastError && error.code;
   return code === 'lock_lost' || code === 'not_recorded' ? code : 'failed';
 }
 
 /** No message or stack is recorded, because the program's errors can contain lock tokens and keys. */
-function end(span: Span | undefined, outcome: string): void {
+function end(span: Span | undefined, outcome: string, failure?: unknown): void {
   if (!span) return;
   guarded(() => {
     span.setAttribute('holdfast.outcome', outcome);
+    if (failure instanceof LockLostError) span.setAttribute('holdfast.loss_reason', failure.reason);
     if (!EXPECTED.includes(outcome)) {
       span.setAttribute('error.type', outcome);
       span.setStatus({ code: ERROR });

@@ -5,6 +5,7 @@
 import { unsupportedRuntime } from '../errors.ts';
 import { isNode } from '../runtime.ts';
 import { loadHttp, loadSocket } from './node/load.ts';
+import { bunOptionsOf } from './node/trust.ts';
 import {
   openAnySocket as openInBrowser,
   type OpenAnySocket,
@@ -20,12 +21,19 @@ export const openAnySocket: OpenAnySocket = isNode
 
 let loading: Promise<SendHttp> | undefined;
 
-const sendInNode: SendHttp = async (url, request) => {
+const sendInNode: SendHttp = async (url, request, trust) => {
   loading ??= loadHttp().catch((error: unknown) => {
     loading = undefined;
     throw unsupportedRuntime('send HTTP requests', error);
   });
-  return (await loading)(url, request);
+  return (await loading)(url, request, trust);
 };
 
-export const sendHttp: SendHttp = isNode && !globalThis.process.versions['bun'] ? sendInNode : sendWithFetch;
+const sendInBun: SendHttp = (url, request, trust) =>
+  sendWithFetch(url, { ...request, ...bunOptionsOf(trust) });
+
+export const sendHttp: SendHttp = !isNode
+  ? sendWithFetch
+  : globalThis.process.versions['bun']
+    ? sendInBun
+    : sendInNode;

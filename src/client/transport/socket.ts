@@ -1,6 +1,6 @@
 /** One WebSocket: the package `ws` in Node, the browser's own elsewhere. */
 import { openAnySocket } from './any-socket.ts';
-import type { AnySocket, HttpResponse } from './web-socket.ts';
+import type { AnySocket, HttpResponse, Trust } from './web-socket.ts';
 import type { JsonResponse } from './http.ts';
 import {
   badRequest,
@@ -40,6 +40,7 @@ export type OpenSocket = (
   events: SocketEvents,
   turn: number,
   protocols?: string[],
+  trust?: Trust,
 ) => Socket;
 
 export const openSocket: OpenSocket = (...parameters) => new HostSocket(...parameters);
@@ -56,10 +57,11 @@ class HostSocket implements Socket {
     events: SocketEvents,
     turn: number,
     protocols = PROTOCOLS,
+    trust?: Trust,
   ) {
     this.#url = url;
     this.#events = events;
-    this.#open(apiKey, turn, protocols).catch((error: Error) => {
+    this.#open(apiKey, turn, protocols, trust).catch((error: Error) => {
       // A browser rejects a key that can't be a protocol name, with a message that shows the key.
       const isBadKey = apiKey !== undefined && error.name === 'SyntaxError' && /[^\w.-]/.test(apiKey);
       this.#end(
@@ -95,12 +97,12 @@ class HostSocket implements Socket {
     this.#socket?.keepProcess?.(isWanted);
   }
 
-  async #open(apiKey: string | undefined, turn: number, protocols: string[]): Promise<void> {
+  async #open(apiKey: string | undefined, turn: number, protocols: string[], trust?: Trust): Promise<void> {
     const rejected = (response: HttpResponse): void => {
       this.#end(rejectionOf(this.#url, response));
       this.close();
     };
-    const socket = await openAnySocket(this.#url, protocols, apiKey, rejected, turn);
+    const socket = await openAnySocket(this.#url, protocols, apiKey, rejected, turn, trust);
     this.#socket = socket;
     socket.binaryType = 'arraybuffer';
     socket.addEventListener('open', () => this.#events?.opened(socket.requestId, socket.protocol));

@@ -6,6 +6,9 @@ const NO_OWNER: Label = { text: '', bytes: new Uint8Array() };
 /** A page has no process to name. */
 export const processOwner = (): Label => NO_OWNER;
 
+/** The certificates, in PEM, of the authorities that one client trusts besides those of its process. */
+export type Trust = readonly string[];
+
 /** The common part of the sockets of `ws` and browsers that is needed here. */
 export interface AnySocket {
   binaryType: string;
@@ -23,13 +26,14 @@ export interface AnySocket {
   requestId?: string | undefined;
 }
 
-/** Only Node calls `rejected`, with the HTTP response to the handshake, and follows `turn` (see `OpenLink`). */
+/** Only Node calls `rejected`, with the HTTP response to the handshake, and follows `turn` (see `OpenLink`) and `trust`. */
 export type OpenAnySocket = (
   url: string,
   protocols: string[],
   apiKey: string | undefined,
   rejected: (response: HttpResponse) => void,
   turn?: number,
+  trust?: Trust,
 ) => Promise<AnySocket>;
 
 declare const WebSocket: new (url: string, protocols: string[]) => AnySocket;
@@ -60,7 +64,7 @@ export interface HttpResponse extends ClusterReport {
   readonly asksToMove?: boolean;
 }
 
-export type SendHttp = (url: string, request: RequestInit) => Promise<HttpResponse>;
+export type SendHttp = (url: string, request: RequestInit, trust?: Trust) => Promise<HttpResponse>;
 
 export const sendHttp: SendHttp = async (url, request) => {
   if (typeof fetch !== 'function') throw new ReferenceError('fetch is not defined');

@@ -6,6 +6,7 @@ await import('./suites/differential.ts');
 await import('./suites/handover.ts');
 await import('./suites/once.ts');
 await import('./suites/reentrancy.ts');
+await import('./suites/contexts.ts');
 await import('./suites/proxies.ts');
 await import('./suites/paths.ts');
 await import('./suites/addresses.ts');

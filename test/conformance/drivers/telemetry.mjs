@@ -91,6 +91,7 @@ async function call(step, locks) {
     });
     return 'ok';
   } catch (error) {
+    if (step.throws) throw error;
     return error === signal?.reason ? 'cancelled' : (error.code ?? 'failed');
   }
 }

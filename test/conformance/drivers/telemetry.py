@@ -23,6 +23,12 @@ type Step = dict[str, Any]
 interface, url, api_key = sys.argv[1:]
 IS_ASYNC = interface == "asyncio"
 CALLS = ("block", "decorator", "group", "elect", "once", "acquire", "forget", "handOver")
+LEAVING = {
+    "break": GeneratorExit(),
+    "exit 0": SystemExit(0),
+    "exit 1": SystemExit(1),
+    "cancellation": asyncio.CancelledError(),
+}
 client: Any = (AsyncHoldfast if IS_ASYNC else Holdfast)(url, api_key=api_key, timeout=120)
 lock_tokens: list[str] = []
 results: list[str] = []
@@ -130,7 +136,11 @@ async def result_of(step: Step, locks: Any) -> str:
         else:
             await call(step, locks)
     except HoldfastError as error:
+        if step.get("throws"):
+            raise
         return error.code
+    except GeneratorExit, SystemExit, asyncio.CancelledError:
+        return "left"
     except TimeoutError:
         return "cancelled"
     except ValueError:
@@ -155,6 +165,8 @@ async def play(steps: list[Step], locks: Any, held: Any = None) -> None:
                 fault.update(step)
             case "force":
                 await done(client.force_release(step["name"], reason="test"))
+            case "leave":
+                raise LEAVING[step["by"]]
             case "fail":
                 raise ValueError(f"{held.lock_token} {api_key}")
             case "assertHeld":

@@ -39,7 +39,7 @@ export interface Point {
 }
 
 export interface Report {
-  /** For each call of the line that acquires: `ok`, the code of its error, or `failed`. Inner calls come first. */
+  /** For each call of the line that acquires: `ok`, the code of its error, or `failed`. Inner calls come first. A step with `throws` passes its error on instead. */
   readonly results: string[];
   /** These three cover the whole life of the program. */
   readonly spans: PlayedSpan[];

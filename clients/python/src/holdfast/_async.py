@@ -262,7 +262,7 @@ class AsyncLockContext[H: _Awaiting](Blocks[H]):
         try:
             held: H = await self._acquire_for(entry)
             if span is not None:
-                held._span, span.has_begun = span, True
+                held._span, span.claims = span, held._claims
             entry.held = await held.__aenter__()
             if looked_up is None:
                 self._direct.enter(entry)

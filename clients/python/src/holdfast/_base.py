@@ -8,7 +8,7 @@ import ssl
 import weakref
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from functools import partial
-from typing import Any, NamedTuple, cast
+from typing import Any, NamedTuple, Self, cast
 
 from . import _limits as limits
 from . import _runtime
@@ -16,6 +16,7 @@ from ._blocks import Entry
 from ._claim import Claim
 from ._core import Core
 from ._dialer import Settings
+from ._environment import also_trusting, environment_authorities, with_environment
 from ._errors import BadRequestError, ClosedError
 from ._job import Work, in_task
 from ._key import Key, KeyFunction
@@ -170,6 +171,9 @@ def check_not_decorated(name: object) -> None:
 
 
 class BaseClient(Acquirer):
+    # Not empty exactly when `from_env` has made the `ssl_context`, which a copy can then make again.
+    _authorities: Sequence[str] = ()
+
     def __init__(
         self,
         url: str | Iterable[str],
@@ -209,6 +213,20 @@ class BaseClient(Acquirer):
         self._is_closed = False
         self._start()
 
+    @classmethod
+    def from_env(cls, **options: Any) -> Self:
+        """Creates a client from HOLDFAST_URL, HOLDFAST_API_KEY, HOLDFAST_CLUSTER_ID and HOLDFAST_CA.
+
+        This client alone trusts that authority, besides the system's. Options of the constructor win.
+        """
+        options = with_environment(options)
+        has_tls = options.get("ca_file") is not None or options.get("ssl_context") is not None
+        if authorities := [] if has_tls else environment_authorities():
+            options["ssl_context"] = also_trusting(authorities)
+        client = cls(**options)
+        client._authorities = authorities
+        return client
+
     def _start(self) -> None:
         # A child process gets a core of its own.
         self._cores: dict[Runtime, Core] = {}
@@ -216,7 +234,7 @@ class BaseClient(Acquirer):
 
     def __getstate__(self) -> dict[str, Any]:
         """A copy has the same settings, its own connection, and none of the locks."""
-        if self._has_own_tls:
+        if self._has_own_tls and not self._authorities:
             raise TypeError("A client with an ssl_context can't be pickled: create one in each process")
         settings = self._settings
         plain = settings.timeout, settings.cluster_id, settings.early_release
@@ -225,7 +243,8 @@ class BaseClient(Acquirer):
     def __setstate__(self, state: dict[str, Any]) -> None:
         vars(self).update(state)
         urls, key, *plain = state["_settings"]
-        self._settings = Settings(urls, Key(key), _tls_of(urls, self._ca_file, None), *plain)
+        context = also_trusting(self._authorities) if self._authorities else None
+        self._settings = Settings(urls, Key(key), _tls_of(urls, self._ca_file, context), *plain)
         self._start()
 
     def __repr__(self) -> str:

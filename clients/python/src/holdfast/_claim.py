@@ -17,7 +17,6 @@ There is no mutex, because a signal handler could run while a caller's thread ho
 from __future__ import annotations
 
 import math
-import time
 from collections import deque
 from collections.abc import Callable
 from contextlib import ExitStack
@@ -29,7 +28,7 @@ from ._call import Call, Outcome, failure_of
 from ._errors import HoldfastError, LockLostError, error_of, lost_error, ttl_pending
 from ._job import Job, Pending, Work
 from ._keeper import Keeper
-from ._loop import now
+from ._loop import now, wall_time
 from ._runtime import jitter
 from ._values import Message
 
@@ -179,8 +178,7 @@ class Claim:
 
     def _time_left(self) -> float:
         deadline, wall_offset = self._deadline
-        # If a virtual machine was paused, only the wall clock may show it.
-        return deadline - max(now(), time.time() - wall_offset)
+        return deadline - max(now(), wall_time() - wall_offset)
 
     def _end(self, reason: str) -> bool:
         renewal = self._renewal or self._own_renewal
@@ -426,7 +424,7 @@ class Claim:
         self.pending_ttl_ms = min(earlier_ms, ttl_ms)
         if error := self.error():
             return error
-        wall, moment = time.time(), now()
+        wall, moment = wall_time(), now()
         # The claim would be trusted only for the pending TTL. That is enough while it renews itself.
         if earlier_ms < ttl_ms < math.inf and (is_extension or self._renew_until < moment + ttl_ms / 1000):
             return ttl_pending(self.name, earlier_ms)

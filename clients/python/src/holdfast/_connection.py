@@ -16,7 +16,6 @@ import asyncio
 import copy
 import logging
 import math
-import time
 from collections.abc import Callable
 from typing import Protocol
 
@@ -36,7 +35,7 @@ from ._errors import (
 from ._flow_control import FlowControl
 from ._leaving import RENEWALS, Delays
 from ._link import PING, Link
-from ._loop import now
+from ._loop import now, wall_time
 from ._open_calls import OpenCalls
 from ._owner import process_owner
 from ._runtime import Runtime
@@ -175,7 +174,7 @@ class Connection:
         if self._flow_control.holds_back(call):
             return
         # In this order, a pause between the two readings can only shorten a lock.
-        wall = time.time()
+        wall = wall_time()
         call.sent_at = now()
         call.wall_offset = wall - call.sent_at
         if call.sends == 0:

@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import math
-import time
 from collections.abc import Callable, Sequence
 
 from ._claim import Claim, call_all
 from ._errors import LockLostError
-from ._loop import now
+from ._loop import now, wall_time
 from ._schedule import Schedule
 from ._session import BoundClaim
 
@@ -73,4 +72,4 @@ class Group:
             return 0.0
         deadline, wall_deadline = self._first
         shared = self._session.remaining() if self._session else math.inf
-        return min(shared, deadline - now(), wall_deadline - time.time())
+        return min(shared, deadline - now(), wall_deadline - wall_time())

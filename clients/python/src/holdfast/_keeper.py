@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import math
-import time
 from typing import Protocol
 
 from . import _limits as limits
 from ._connection import Connection
-from ._loop import now
+from ._loop import now, wall_time
 from ._schedule import Schedule
 
 
@@ -50,7 +49,7 @@ class Keeper[C: Kept]:
         # How many claims are recording that their work is done. A closing client waits for them.
         self.finishing = 0
         # The least that the wall clock has been ahead of `now()` since the deadlines were computed.
-        self._wall_offset = time.time() - now()
+        self._wall_offset = wall_time() - now()
 
     def holds(self, claim: C) -> bool:
         return self.held.get(claim.token) is claim
@@ -109,7 +108,7 @@ class Keeper[C: Kept]:
     def _follow_wall_clock(self) -> None:
         """If a virtual machine was paused, only the wall clock may show that the deadlines are nearer."""
         # With two readings, a switch to another thread does not look like a jump.
-        before, wall, after = now(), time.time(), now()
+        before, wall, after = now(), wall_time(), now()
         has_jumped = wall - after > self._wall_offset + limits.CLOCK_JUMP
         if has_jumped:
             for token in list(self.deadlines):

@@ -25,6 +25,20 @@ elif sys.platform == "win32":
 else:
     now = partial(time.clock_gettime, time.CLOCK_MONOTONIC)
 
+_ignores_wall_clock = False
+
+
+def wall_time() -> float:
+    """If a virtual machine was paused, only the wall clock may show it. Only its jumps matter."""
+    return now() if _ignores_wall_clock else time.time()
+
+
+def ignore_wall_clock() -> None:
+    """For a process whose tests move the clock. To earlier claims, the clock seems to be set back."""
+    global _ignores_wall_clock
+    _ignores_wall_clock = True
+
+
 # Not epoll or kqueue: a child process would share their state with its parent.
 if TYPE_CHECKING or hasattr(selectors, "PollSelector"):
     _BaseSelector = selectors.PollSelector

@@ -114,6 +114,8 @@ class Firing[R]:
             if not self.result.ran and self._failure is None:
                 raise
         if self._failure is not None:
+            if self._span is not None:
+                self._span.is_unrecorded = True
             raise self._failure
 
     def begin(self, lock: OneLock) -> None:
@@ -149,7 +151,7 @@ class Firing[R]:
             raise
         claim.outcome = "failed"
         if self._span is not None:
-            self._span.has_begun = True
+            self._span.claims = [claim]
         claim.keeper.add_firing(claim, self._thread)
         return claim
 

@@ -175,7 +175,7 @@ class LockContext[H: _Blocking](Blocks[H]):
         try:
             held: H = self._acquire_for(entry)
             if span is not None:
-                held._span, span.has_begun = span, True
+                held._span, span.claims = span, held._claims
             entry.held = held
             if looked_up is None:
                 self._direct.enter(entry)

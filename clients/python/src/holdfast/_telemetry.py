@@ -7,6 +7,7 @@ never runs on the runtime's thread, and its exceptions reach no caller.
 
 from __future__ import annotations
 
+import asyncio
 import sys
 from collections.abc import Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
@@ -15,7 +16,7 @@ from typing import Any, NamedTuple, Self
 
 from . import _runtime
 from ._claim import Claim
-from ._errors import HoldfastError
+from ._errors import HoldfastError, LockHeldError, LockLostError
 from ._loop import now
 from ._session import BoundClaim
 from ._values import Message
@@ -29,6 +30,7 @@ _BUCKETS = (0.001, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 
 _EXPECTED = ("acquired", "completed", "lock_held", "wait_timeout", "already_succeeded", "cancelled")
 # In the context of a block, it leads to the block's `WorkSpan`.
 _WORK_KEY = "holdfast-work"
+_LOST = "lock_lost"
 _NO_SPAN = nullcontext()
 
 
@@ -148,7 +150,7 @@ class AcquireReport:
     def __exit__(self, _type: object, error: BaseException | None, _traceback: object) -> None:
         claims: Sequence[Claim] = () if self.held is None else self.held._claims
         try:
-            self._report("acquired" if error is None else _rejection_of(error), claims)
+            self._report(error, claims)
         except BaseException:
             # A signal handler has raised, perhaps during a long export, so the caller never gets the locks.
             for claim in claims:
@@ -156,8 +158,8 @@ class AcquireReport:
                 claim.leave()
             raise
 
-    def _report(self, outcome: str, claims: Sequence[Claim]) -> None:
-        moment = now()
+    def _report(self, error: BaseException | None, claims: Sequence[Claim]) -> None:
+        moment, outcome = now(), "acquired" if error is None else _rejection_of(error)
         if instruments := self._instruments:
             for claim in claims:
                 _Hold(instruments, self._kind, claim, moment)
@@ -165,8 +167,14 @@ class AcquireReport:
                 attributes = {"holdfast.kind": self._kind, "holdfast.outcome": outcome}
                 instruments.wait.record(moment - self._started_at, attributes)
                 instruments.acquires.add(1, attributes)
-        is_one = claims and self._kind != "group"
-        _end(self._span, outcome, {"holdfast.fencing_token": claims[0].fencing_token} if is_one else {})
+        details: Message = {}
+        if claims and self._kind != "group":
+            details["holdfast.fencing_token"] = claims[0].fencing_token
+        elif isinstance(error, LockHeldError) and error.holder and error.holder.owner:
+            details["holdfast.holder"] = error.holder.owner
+        elif isinstance(error, LockLostError):
+            details["holdfast.loss_reason"] = error.reason
+        _end(self._span, outcome, details)
 
 
 class _Hold:
@@ -215,8 +223,10 @@ class _Hold:
 class WorkSpan:
     """The span of a block or firing, from before its acquire. It is the current span until `end`."""
 
-    # Whether the lock was acquired.
-    has_begun = False
+    # Empty until the lock is acquired.
+    claims: Sequence[Claim] = ()
+    # Whether a firing's success could not be recorded. The same error of a nested firing doesn't count.
+    is_unrecorded = False
     _is_ended = False
 
     def __init__(self, span: Any) -> None:
@@ -244,11 +254,28 @@ class WorkSpan:
                 if work is not self and sys.modules[_TRACE].get_current_span() is not work._span:
                     break
                 context.attach(work._outer)
+        outcome, lost = self._outcome_of(error), self._lost_claim()
+        _end(self._span, outcome, {"holdfast.loss_reason": lost.ended} if lost and outcome == _LOST else {})
+
+    def _lost_claim(self) -> Claim | None:
+        return next((claim for claim in self.claims if claim.is_lost()), None)
+
+    def _outcome_of(self, error: BaseException | None) -> str:
+        """The error may be about another lock, so only the span's own claims decide on a loss."""
+        if not self.claims:
+            return "already_succeeded" if error is None else _rejection_of(error)
         if error is None:
-            outcome = "completed" if self.has_begun else "already_succeeded"
-        else:
-            outcome = _failure_of(error) if self.has_begun else _rejection_of(error)
-        _end(self._span, outcome, {})
+            return "completed"
+        if self.is_unrecorded:
+            return "not_recorded"
+        if self._lost_claim():
+            return _LOST
+        # A firing that doesn't return is recorded as failed.
+        if self.claims[0].is_firing:
+            return "failed"
+        if isinstance(error, GeneratorExit) or (isinstance(error, SystemExit) and error.code in (0, None)):
+            return "completed"
+        return "cancelled" if isinstance(error, asyncio.CancelledError) else "failed"
 
 
 def ending(span: WorkSpan | None, error: BaseException | None = None) -> AbstractContextManager[None]:
@@ -271,12 +298,6 @@ def _rejection_of(error: BaseException) -> str:
     if isinstance(error, HoldfastError):
         return error.code
     return "bad_request" if isinstance(error, TypeError) else "cancelled"
-
-
-def _failure_of(error: BaseException) -> str:
-    """The outcome of work that has begun, and failed."""
-    code = error.code if isinstance(error, HoldfastError) else None
-    return code if code in ("lock_lost", "not_recorded") else "failed"
 
 
 def _end(span: Any, outcome: str, attributes: Message) -> None:

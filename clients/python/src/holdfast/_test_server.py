@@ -9,6 +9,7 @@ import sysconfig
 import threading
 from contextlib import suppress
 from functools import cache
+from subprocess import PIPE
 from typing import IO, cast
 
 from ._values import Message
@@ -16,6 +17,9 @@ from ._values import Message
 # For the start and for each command. Only a server that hangs takes this long.
 _RESPONSE_SECONDS = 60
 _starting = threading.Lock()
+# The server outlives the test that starts it, so it gets nothing that this test has changed.
+_ENVIRONMENT = dict(os.environ)
+_FOLDER = os.getcwd()
 
 
 class HoldfastServiceError(Exception):
@@ -29,7 +33,7 @@ class ServerProcess:
     def __init__(self, program: str) -> None:
         self._program = program
         self._process = subprocess.Popen(
-            [program, "test-server"], stdin=subprocess.PIPE, stdout=subprocess.PIPE
+            [program, "test-server"], stdin=PIPE, stdout=PIPE, env=_ENVIRONMENT, cwd=_FOLDER
         )
         self._input = cast(IO[bytes], self._process.stdin)
         self._output = cast(IO[bytes], self._process.stdout)
@@ -61,9 +65,9 @@ class ServerProcess:
                     return cast(Message, response)
         finally:
             watchdog.cancel()
+        status = self._process.wait()
         raise HoldfastServiceError(
-            f"{self._program} test-server has ended with status {self._process.wait()}; "
-            "see its standard error. Versions up to 0.13.0 lack that command"
+            f"{self._program} test-server has ended with status {status}; see its standard error"
         )
 
     def _stop(self) -> None:
@@ -85,13 +89,16 @@ def _server_of(_process_id: int) -> ServerProcess:
 
 
 def find_program() -> str:
-    given = os.environ.get("HOLDFAST_PROGRAM")
+    given = os.environ.get("HOLDFAST_PROGRAM") or _ENVIRONMENT.get("HOLDFAST_PROGRAM")
     # The scripts of a virtual environment are on the PATH only if it has been activated.
-    path = os.pathsep.join([sysconfig.get_path("scripts"), *os.get_exec_path()])
+    path = os.pathsep.join(
+        [sysconfig.get_path("scripts"), *os.get_exec_path(), *os.get_exec_path(_ENVIRONMENT)]
+    )
     if program := shutil.which(given or "holdfast", path=path):
-        return program
+        return os.path.abspath(program)
     cause = f"HOLDFAST_PROGRAM is {given!r}, which is no program" if given else "holdfast is not on the PATH"
     raise HoldfastServiceError(
         f"{cause}. Install a release's wheel holdfast_program with pip, or unpack its archive and set "
-        "HOLDFAST_PROGRAM to bin/holdfast in it (docs/guides/installing.md)"
+        "HOLDFAST_PROGRAM to bin/holdfast in it. On macOS, install the server's npm tarball instead "
+        "(docs/guides/installing.md)"
     )

@@ -7,6 +7,7 @@ import http from 'node:http';
 import https from 'node:https';
 import { isIP, type Socket } from 'node:net';
 import tls from 'node:tls';
+import type { TlsOptions } from './trust.ts';
 
 /** Returns undefined for a direct connection. */
 export function proxyFor(target: URL): URL | undefined {
@@ -30,7 +31,12 @@ export function plainRequestThrough(proxy: URL, target: URL, headers: object): h
 }
 
 /** Resolves with a connection to `target`, which has TLS if its scheme asks for it. */
-export async function openTunnel(proxy: URL, target: URL, signal?: AbortSignal): Promise<Socket> {
+export async function openTunnel(
+  proxy: URL,
+  target: URL,
+  signal?: AbortSignal,
+  options?: TlsOptions,
+): Promise<Socket> {
   const authority = `${target.hostname}:${portOf(target)}`;
   const module = isSecure(proxy) ? https : http;
   const request = module.request(proxy.origin, {
@@ -47,7 +53,9 @@ export async function openTunnel(proxy: URL, target: URL, signal?: AbortSignal):
     if (statusCode !== 200) throw new Error(`the proxy ${proxy.origin} responded with status ${statusCode}`);
     if (!isSecure(target)) return socket;
     // A request that got the socket any sooner could report a failed handshake as a hang-up.
-    const secure = tls.connect({ socket, ...identityOf(target) }).on('error', () => socket.destroy());
+    const secure = tls
+      .connect({ socket, ...identityOf(target), ...options })
+      .on('error', () => socket.destroy());
     await once(secure, 'secureConnect', { signal });
     return secure;
   } catch (error) {

@@ -14,7 +14,8 @@ import { promisify } from 'node:util';
 import { NEXT_ADDRESS_MS } from '../../limits.ts';
 import { openTunnel, plainRequestThrough, proxyFor } from './forward-proxy.ts';
 import { explainHangUp } from './hang-up.ts';
-import { type HttpResponse, reportOf } from '../web-socket.ts';
+import { type TlsOptions, tlsOptionsOf } from './trust.ts';
+import { type HttpResponse, reportOf, type Trust } from '../web-socket.ts';
 
 /** When an unused connection is closed. Many servers close theirs after 5 s, which could cross a request. */
 const IDLE_CONNECTION_MS = 4_000;
@@ -27,15 +28,19 @@ interface RequestOptions extends http.RequestOptions {
   readonly tunnelSignal?: AbortSignal | undefined;
 }
 
-/** The pools of connections, by origin and proxy. */
-const agents = new Map<string, http.Agent>();
+/** The pools of connections, by origin and proxy. A connection that one trust has verified serves no other. */
+const pools = new WeakMap<Trust, Map<string, http.Agent>>();
+const NO_TRUST: Trust = [];
 
 /** Only a GET is sent twice. The retries of other requests profit from what a ping has found. */
-export async function sendInNode(url: string, request: RequestInit): Promise<HttpResponse> {
+export async function sendInNode(url: string, request: RequestInit, trust?: Trust): Promise<HttpResponse> {
+  const agents = pools.get(trust ?? NO_TRUST) ?? new Map<string, http.Agent>();
+  pools.set(trust ?? NO_TRUST, agents);
+  const tls = tlsOptionsOf(trust);
   const target = new URL(url);
   const proxy = proxyFor(target);
   const route = `${target.origin} ${proxy}`;
-  const agent = agents.get(route) ?? (proxy ? agentThrough(proxy, target) : agentFor(target));
+  const agent = agents.get(route) ?? (proxy ? agentThrough(proxy, target, tls) : agentFor(target, tls));
   agents.set(route, agent);
   if ((request.method ?? 'GET') !== 'GET') return sendThrough(agent, target, request, proxy);
   const aborter = new AbortController();
@@ -47,7 +52,7 @@ export async function sendInNode(url: string, request: RequestInit): Promise<Htt
   const second = sleep(NEXT_ADDRESS_MS, undefined, { signal }).then(async () => {
     // Whatever has dropped this connection has probably dropped the idle ones too.
     for (const socket of Object.values(agent.freeSockets).flat()) socket?.destroy();
-    const other = !proxy && (await agentPastSilence(target, signal));
+    const other = !proxy && (await agentPastSilence(target, tls, signal));
     if (!other) return first;
     agents.set(route, other);
     return sendThrough(other, target, { ...request, signal });
@@ -59,16 +64,16 @@ export async function sendInNode(url: string, request: RequestInit): Promise<Htt
   });
 }
 
-function agentFor(url: URL, options?: http.AgentOptions): http.Agent {
+function agentFor(url: URL, options?: https.AgentOptions): http.Agent {
   return new (moduleOf(url).Agent)({ keepAlive: true, timeout: IDLE_CONNECTION_MS, ...options });
 }
 
 /** Only TLS needs a tunnel. A network that blocks WebSockets often refuses tunnels to any port but 443. */
-function agentThrough(proxy: URL, target: URL): http.Agent {
+function agentThrough(proxy: URL, target: URL, tls: TlsOptions): http.Agent {
   if (target.protocol === 'http:') return agentFor(proxy);
   const agent = agentFor(target);
   agent.createConnection = ({ tunnelSignal }: RequestOptions, connected) =>
-    void openTunnel(proxy, target, tunnelSignal).then(
+    void openTunnel(proxy, target, tunnelSignal, tls).then(
       (socket) => connected!(null, socket),
       connected as (error: Error) => void,
     );
@@ -76,12 +81,16 @@ function agentThrough(proxy: URL, target: URL): http.Agent {
 }
 
 /** Returns undefined if no address is silent, so that a request which is merely slow is not duplicated. */
-async function agentPastSilence(url: URL, signal: AbortSignal): Promise<http.Agent | undefined> {
+async function agentPastSilence(
+  url: URL,
+  tls: TlsOptions,
+  signal: AbortSignal,
+): Promise<http.Agent | undefined> {
   const addresses = await promisify(dns.lookup)(url.hostname, { all: true });
   if (addresses.length < 2) return undefined;
   setMaxListeners(Infinity, signal);
   const probes = addresses.map(async ({ address }) => {
-    const agent = agentFor(url, { lookup: lookupPreferring(address) });
+    const agent = agentFor(url, { ...tls, lookup: lookupPreferring(address) });
     await sendThrough(agent, new URL('/healthz', url), { signal });
     return agent;
   });

@@ -6,7 +6,13 @@ import { IDLE_SOCKET_MS, REJECTION_CHARACTERS_MAX } from '../../limits.ts';
 import { AddressRace } from './address-race.ts';
 import { openTunnel, proxyFor } from './forward-proxy.ts';
 import { explainHangUp } from './hang-up.ts';
-import { type AnySocket, type HttpResponse, openAnySocket as openInBrowser } from '../web-socket.ts';
+import { bunOptionsOf, type TlsOptions, tlsOptionsOf } from './trust.ts';
+import {
+  type AnySocket,
+  type HttpResponse,
+  openAnySocket as openInBrowser,
+  type Trust,
+} from '../web-socket.ts';
 
 export function openInNode(
   url: string,
@@ -14,12 +20,15 @@ export function openInNode(
   apiKey: string | undefined,
   rejected: (response: HttpResponse) => void,
   turn = 0,
+  trust?: Trust,
 ): AnySocket | Promise<AnySocket> {
+  if (!WebSocket && trust) throw new Error("this WebSocket can't trust HOLDFAST_CA");
   // Jest's jsdom environment resolves `ws` to its stub for browsers, and has a WebSocket of its own.
   if (!WebSocket) return openInBrowser(url, protocols, apiKey, rejected);
   const headers = apiKey === undefined ? {} : { authorization: `Bearer ${apiKey}` };
-  if (process.versions['bun']) return openInBun(url, { protocols, headers });
+  if (process.versions['bun']) return openInBun(url, { protocols, headers, ...bunOptionsOf(trust) });
   const target = new URL(url);
+  const tls = tlsOptionsOf(trust);
   const open = (options: ClientOptions): WebSocket =>
     new WebSocket(url, protocols, { headers, perMessageDeflate: false, ...options })
       // Once the socket is open, a reset causes no such event.
@@ -34,17 +43,24 @@ export function openInNode(
   const proxy = proxyFor(target);
   // A proxy resolves the host name itself, so that race has only one socket.
   return new AddressRace(turn, (lookup) =>
-    proxy ? openThrough(proxy, target, open) : open({ autoSelectFamily: true, lookup } as ClientOptions),
+    proxy
+      ? openThrough(proxy, target, tls, open)
+      : open({ autoSelectFamily: true, lookup, ...tls } as ClientOptions),
   );
 }
 
-function openThrough(proxy: URL, target: URL, open: (options: ClientOptions) => WebSocket): WebSocket {
+function openThrough(
+  proxy: URL,
+  target: URL,
+  tls: TlsOptions,
+  open: (options: ClientOptions) => WebSocket,
+): WebSocket {
   const aborter = new AbortController();
   const createConnection = (
     _options: unknown,
     connected: (error: Error | null, socket?: Socket) => void,
   ): void =>
-    void openTunnel(proxy, target, aborter.signal).then((socket) => connected(null, socket), connected);
+    void openTunnel(proxy, target, aborter.signal, tls).then((socket) => connected(null, socket), connected);
   // Node also accepts a socket through the callback, which the types of `ws` don't know.
   return open({ createConnection } as unknown as ClientOptions).on('close', () => aborter.abort());
 }

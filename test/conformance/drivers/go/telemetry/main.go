@@ -27,6 +27,7 @@ type step struct {
 	Ms, TTLMs, WaitMs, CancelAfterMs time.Duration
 	MaxHoldMs                        *time.Duration
 	Limit                            int
+	Throws                           bool
 	Inside                           []step
 }
 
@@ -171,8 +172,11 @@ func play(ctx context.Context, steps []step, from locks, lock held) error {
 		case "awaitLoss":
 			<-lock.Context().Done()
 		default:
-			result := resultOf(s.call(ctx, from))
-			results = append(results, result)
+			err := s.call(ctx, from)
+			if s.Throws && err != nil {
+				return err
+			}
+			results = append(results, resultOf(err))
 		}
 	}
 	return nil

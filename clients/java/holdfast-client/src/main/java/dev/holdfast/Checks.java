@@ -77,7 +77,8 @@ final class Checks {
 
   static String clusterId(String id) {
     if (!requireNonNull(id, "clusterId").matches("[0-9a-f]{16}")) {
-      throw badRequest("clusterId must be 16 lower-case hexadecimal digits, not " + Json.write(id));
+      // The value may be a misplaced API key, so the message does not show it.
+      throw badRequest("clusterId must be 16 lower-case hexadecimal digits");
     }
     return id;
   }

@@ -13,6 +13,7 @@ import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.concurrent.Callable;
+import java.util.function.UnaryOperator;
 import java.util.stream.Stream;
 import javax.net.ssl.SSLContext;
 
@@ -65,6 +66,24 @@ public final class Holdfast implements AutoCloseable {
   /** Like {@link #connect}, with options. */
   public static Builder builder(String... urls) {
     return new Builder(urls);
+  }
+
+  /**
+   * Returns a client that is configured like the commands: by HOLDFAST_URL, HOLDFAST_API_KEY,
+   * HOLDFAST_CLUSTER_ID and HOLDFAST_CA. This client alone trusts that authority, besides the
+   * JVM's.
+   */
+  public static Holdfast fromEnv() {
+    return fromEnv(UnaryOperator.identity());
+  }
+
+  /** Like {@link #fromEnv()}, with options that win, such as {@code builder -> builder.ttl(…)}. */
+  public static Holdfast fromEnv(UnaryOperator<Builder> options) {
+    String missing = "HOLDFAST_URL is not set; example: http://127.0.0.1:7420";
+    Builder builder =
+        Environment.read("HOLDFAST_URL", Holdfast::builder)
+            .orElseThrow(() -> HoldfastException.badRequest(missing));
+    return options.apply(builder).completeFromEnv().connect();
   }
 
   /** Describes a lock. Nothing is held until {@link LockRequest#acquire}. */
@@ -238,7 +257,10 @@ public final class Holdfast implements AutoCloseable {
   /** The options of a client. */
   public static final class Builder {
     private final List<Endpoint> endpoints;
-    private Credentials credentials = new Credentials(() -> "", false);
+
+    /** Null until a key or a token function is set. */
+    private Credentials credentials;
+
     private SSLContext tls;
     private long timeoutMs = Limits.TIMEOUT_DEFAULT_MS;
     private long ttlMs = Limits.TTL_DEFAULT_MS;
@@ -341,7 +363,7 @@ public final class Holdfast implements AutoCloseable {
       return new Holdfast(
           new Settings(
               endpoints,
-              credentials,
+              Objects.requireNonNullElse(credentials, new Credentials(() -> "", false)),
               tls,
               timeoutMs,
               ttlMs,
@@ -350,6 +372,19 @@ public final class Holdfast implements AutoCloseable {
               observer,
               earlyRelease,
               continueAfterMs));
+    }
+
+    private Builder completeFromEnv() {
+      if (credentials == null) {
+        var _ = Environment.read("HOLDFAST_API_KEY", this::apiKey);
+      }
+      if (clusterId.isEmpty()) {
+        var _ = Environment.read("HOLDFAST_CLUSTER_ID", this::clusterId);
+      }
+      if (tls == null) {
+        tls = Environment.tls().orElse(null);
+      }
+      return this;
     }
 
     /** On the client's own threads, a missing library would look like a silent server. */

@@ -19,6 +19,9 @@ public interface Observer {
     /** Returns the W3C trace context for the service's spans, or null. */
     String traceparent();
 
+    /** Gets the error of an acquire, just before {@link #acquired}. */
+    default void rejected(HoldfastException error) {}
+
     /** Gets "acquired" or the code of the error. The fencing token is 0 for a group. */
     void acquired(String outcome, Duration waited, long fencingToken);
 

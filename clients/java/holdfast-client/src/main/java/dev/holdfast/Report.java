@@ -157,6 +157,7 @@ final class Report {
       return result;
     } catch (HoldfastException e) {
       Duration took = since(startedAt);
+      run(() -> observation.rejected(e));
       run(() -> observation.acquired(e.code(), took, 0));
       done(e.code());
       throw e;

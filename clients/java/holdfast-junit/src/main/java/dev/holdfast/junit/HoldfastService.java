@@ -8,6 +8,7 @@ import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.locks.LockSupport;
 import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.UnaryOperator;
 import org.junit.jupiter.api.extension.AfterEachCallback;
@@ -35,6 +36,8 @@ import org.junit.jupiter.api.extension.ReflectiveInvocationContext;
  */
 public final class HoldfastService
     implements BeforeAllCallback, InvocationInterceptor, BeforeEachCallback, AfterEachCallback {
+  private static final Duration POLL = Duration.ofMillis(10);
+
   /** JUnit calls both callbacks of a test on one thread. */
   private final ReentrantLock turn = new ReentrantLock();
 
@@ -79,15 +82,37 @@ public final class HoldfastService
   }
 
   /**
+   * Waits until the lock has exactly these numbers of holders and waiters.
+   *
+   * @throws IllegalStateException at the timeout, or if the thread is interrupted
+   */
+  public void waitFor(String name, int holders, int waiters, Duration timeout) {
+    long startedAt = System.nanoTime();
+    while (true) {
+      Map<?, ?> found = send("count", name);
+      int holding = ((Number) found.get("holders")).intValue();
+      int waiting = ((Number) found.get("waiters")).intValue();
+      if (holding == holders && waiting == waiters) {
+        return;
+      }
+      Duration waited = Duration.ofNanos(System.nanoTime() - startedAt);
+      if (waited.compareTo(timeout) > 0 || Thread.currentThread().isInterrupted()) {
+        throw new IllegalStateException(
+            "after %d ms, \"%s\" has %d holders and %d waiters, not %d and %d"
+                .formatted(waited.toMillis(), name, holding, waiting, holders, waiters));
+      }
+      LockSupport.parkNanos(POLL.toNanos());
+    }
+  }
+
+  /**
    * Ends all claims on the lock as if their TTLs had passed. Their holders learn of it a moment
    * later.
    *
-   * @throws IllegalStateException if nobody holds the lock
+   * @throws IllegalStateException if nobody holds the lock within two seconds
    */
   public void expire(String name) {
-    requireNonNull(name, "name");
-    ServerProcess.shared()
-        .send(Map.of("command", "expire", "service", opened().get("service"), "name", name));
+    var _ = send("expire", name);
   }
 
   /** Cuts all connections, also new ones, until {@link #endOutage} or the test's end. */
@@ -154,6 +179,12 @@ public final class HoldfastService
 
   private void send(String command) {
     ServerProcess.shared().send(Map.of("command", command, "service", opened().get("service")));
+  }
+
+  private Map<?, ?> send(String command, String name) {
+    requireNonNull(name, "name");
+    return ServerProcess.shared()
+        .send(Map.of("command", command, "service", opened().get("service"), "name", name));
   }
 
   private synchronized Map<?, ?> opened() {

@@ -33,7 +33,8 @@ final class ServerProcess {
       throw new IllegalStateException(
           e.getMessage()
               + ". Unpack a release's archive, and put its bin/holdfast on the PATH or its"
-              + " absolute path in HOLDFAST_PROGRAM (docs/guides/installing.md)",
+              + " absolute path in HOLDFAST_PROGRAM. On macOS, install the server's npm tarball"
+              + " instead (docs/guides/installing.md)",
           e);
     }
     var _ = exchange("");
@@ -67,8 +68,7 @@ final class ServerProcess {
       return (Map<?, ?>) Json.read(line);
     } catch (IOException e) {
       throw new IllegalStateException(
-          ("%s test-server has ended with status %d; see its standard error. Versions up to 0.13.0"
-                  + " lack that command")
+          "%s test-server has ended with status %d; see its standard error"
               .formatted(program, kill().exitValue()),
           e);
     } finally {

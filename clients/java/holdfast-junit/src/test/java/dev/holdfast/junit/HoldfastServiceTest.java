@@ -56,6 +56,22 @@ class HoldfastServiceTest {
   }
 
   @Test
+  void waitForSeesAWaiterOrNamesWhatItFound() {
+    var client = shared.client(builder -> builder.ttl(TTL));
+    var lock = client.lock("a").acquire();
+    var waiting =
+        CompletableFuture.supplyAsync(
+            client.lock("a").waitUpTo(TTL)::acquire, Thread::startVirtualThread);
+    shared.waitFor("a", 1, 1, Duration.ofMinutes(1));
+    assertEquals(1, client.get("a").queueLength());
+    lock.close();
+    waiting.join().assertHeld();
+    assertFails(
+        "\"a\" has 1 holders and 0 waiters, not 0 and 0",
+        () -> shared.waitFor("a", 0, 0, Duration.ofMillis(50)));
+  }
+
+  @Test
   void expireOfAFreeLockFails() {
     assertFails("\"é\": nobody holds", () -> shared.expire("é"));
   }

@@ -1,5 +1,9 @@
 package dev.holdfast.opentelemetry;
 
+import dev.holdfast.HoldfastException;
+import dev.holdfast.LockHeldException;
+import dev.holdfast.LockLostException;
+import dev.holdfast.LockState;
 import dev.holdfast.Observer;
 import dev.holdfast.SpanScope;
 import io.opentelemetry.api.OpenTelemetry;
@@ -20,6 +24,7 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
+import java.util.concurrent.atomic.AtomicReference;
 
 /**
  * Reports the spans and metrics of a client to OpenTelemetry.
@@ -35,6 +40,7 @@ public final class HoldfastTelemetry implements Observer {
   private static final String SCOPE = "holdfast";
   private static final AttributeKey<String> KIND = AttributeKey.stringKey("holdfast.kind");
   private static final AttributeKey<String> OUTCOME = AttributeKey.stringKey("holdfast.outcome");
+  private static final String LOSS_REASON = "holdfast.loss_reason";
   private static final List<Double> BUCKETS_SECONDS =
       List.of(
           0.001, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0, 300.0,
@@ -102,6 +108,9 @@ public final class HoldfastTelemetry implements Observer {
     /** May be null. */
     private final Span work;
 
+    /** The reason of the first loss. It is null while no lock is lost. */
+    private final AtomicReference<String> loss = new AtomicReference<>();
+
     Spans(Subject subject) {
       this.subject = subject;
       String name = WORK_SPANS.get(subject.kind());
@@ -116,6 +125,18 @@ public final class HoldfastTelemetry implements Observer {
       Map<String, String> headers = new HashMap<>();
       W3CTraceContextPropagator.getInstance().inject(context.with(acquire), headers, Map::put);
       return headers.get("traceparent");
+    }
+
+    @Override
+    public void rejected(HoldfastException error) {
+      if (error instanceof LockHeldException held) {
+        held.holder()
+            .map(LockState.Holder::owner)
+            .filter(owner -> !owner.isEmpty())
+            .ifPresent(owner -> acquire.setAttribute("holdfast.holder", owner));
+      } else if (error instanceof LockLostException lost) {
+        acquire.setAttribute(LOSS_REASON, lost.reason());
+      }
     }
 
     @Override
@@ -140,15 +161,20 @@ public final class HoldfastTelemetry implements Observer {
       Attributes labels = Attributes.of(KIND, subject.kind(), OUTCOME, outcome);
       hold.record(held.toNanos() / 1e9, labels, context);
       if (!outcome.equals("released") && !outcome.equals("detached")) {
+        loss.compareAndSet(null, outcome);
         losses.add(1, labels, context);
       }
     }
 
     @Override
     public void done(String outcome) {
-      if (work != null) {
-        end(work, outcome);
+      if (work == null) {
+        return;
       }
+      if (outcome.equals("lock_lost")) {
+        work.setAttribute(LOSS_REASON, loss.get());
+      }
+      end(work, outcome);
     }
 
     private SpanBuilder describe(String name) {

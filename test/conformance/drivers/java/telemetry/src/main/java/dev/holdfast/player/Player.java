@@ -119,6 +119,9 @@ public final class Player {
       call(step, step.text("name"), step.list("inside"));
       return "ok";
     } catch (HoldfastException e) {
+      if (step.fields.containsKey("throws")) {
+        throw e;
+      }
       var _ = Thread.interrupted();
       return e.code();
     } catch (IllegalStateException e) {
