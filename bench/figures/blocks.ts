@@ -13,7 +13,7 @@ import { callers, headline } from './headline.ts';
 import { profiles, readGoals, readLevels } from './levels.ts';
 import { curve } from './overload.ts';
 import { readAuditResults, readResult } from './parts.ts';
-import { patterns, smallClients } from './patterns.ts';
+import { fewCallers, patterns, smallClients } from './patterns.ts';
 import { availability, failover, regionLoss, rollouts } from './pauses.ts';
 import { refit, roughly } from './refit.ts';
 import { count, errorsText, method, percent, source, table, times, withRange } from './text.ts';
@@ -121,6 +121,7 @@ const BLOCKS: Readonly<Record<string, () => string[]>> = {
   levels: () => profiles(readLevels()),
   goals: () => profiles(readGoals()),
   patterns,
+  fewCallers,
   smallClients,
   rollouts,
   curve: () => curve(readResult('curve')),

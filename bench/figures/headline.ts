@@ -2,7 +2,8 @@
 import { whole } from '../../loadtest/report/text.ts';
 import { median } from '../../loadtest/results/statistics.ts';
 import type { LoopRow } from '../alternatives/patterns/closed-loop.ts';
-import { PATTERNS } from '../alternatives/patterns/patterns.ts';
+import type { Side } from '../alternatives/patterns/pairs.ts';
+import { type Pattern, PATTERNS, STORAGE_TITLES } from '../alternatives/patterns/patterns.ts';
 import { isMet, labelOf, missedTargets, readGoals, readLevels } from './levels.ts';
 import { type Context, readResult } from './parts.ts';
 import { homeFault, readPauses } from './pauses.ts';
@@ -15,23 +16,26 @@ const seconds = (ms: number): string => `${roughly(ms / 1_000)} s`;
 const versionsOf = (...results: Context[]): string =>
   [...new Set(results.map(({ version }) => version))].toSorted().join(' and ');
 
-export function callers(result = readResult('default-server')): string[] {
-  const cell = (row: LoopRow | undefined): string =>
-    row === undefined ? '–' : `${whole(roughly(row.perSecond))} (${roughly(row.p50Ms)} ms)`;
-  const row = (label: string, key: 'holdfast' | 'holdfastOnEtcd' | 'redis' | 'etcd'): string[] => [
-    label,
-    ...result.pairs.map((pair) => cell(pair[key])),
-  ];
-  const head = result.pairs
-    .map(({ name }) => PATTERNS[name].callers)
-    .map((n) => `${n} caller${n > 1 ? 's' : ''}`);
+/** The start of the names of a storage's rows, and the labels of its sides. */
+const CALLER_ROWS: readonly (readonly [string, Partial<Record<Side, string>>])[] = [
+  ['slow', { holdfast: 'Holdfast, `npm start`', redis: 'Redis, redis-semaphore' }],
+  ['replicated', { holdfast: 'Holdfast on etcd', etcd: "etcd's own locks", redis: 'Redis, redlock' }],
+  ['default', { holdfast: 'Holdfast, `npm start`', redis: 'Redis, redis-semaphore' }],
+];
+
+export function callers(result = readResult('few-callers')): string[] {
+  const cell = ({ perSecond, p50Ms }: LoopRow): string =>
+    `${whole(roughly(perSecond))} (${roughly(p50Ms)} ms)`;
+  const rows = CALLER_ROWS.flatMap(([start, labels]) => {
+    const pairs = [1, 16, 500].map((count) => result.pairs.find(({ name }) => name === `${start}-${count}`)!);
+    return Object.entries(labels).map(([side, label], i) => [
+      i === 0 ? STORAGE_TITLES[(PATTERNS[pairs[0].name] as Pattern).storage!] : '',
+      label,
+      ...pairs.map((pair) => cell(pair[side as Side]!)),
+    ]);
+  });
   return [
-    table(['locks/s (median wait)', ...head].join(' | '), [
-      row('Holdfast, `npm start`', 'holdfast'),
-      row('Holdfast on etcd', 'holdfastOnEtcd'),
-      row('Redis, redis-semaphore', 'redis'),
-      row("etcd's own locks", 'etcd'),
-    ]),
+    table('storage | locks/s (median wait) | 1 caller | 16 callers | 500 callers', rows),
     `Median of ${result.runs}, version ${result.version}: \`${result.command}\`.`,
   ];
 }

@@ -49,7 +49,10 @@ export const PARTS = {
     keep: services,
   },
   patterns: { args: 'patterns', keep: contended },
-  'default-server': { args: 'patterns --only default-1,default-16,default-500 --runs 3', keep: paired },
+  'few-callers': {
+    args: 'patterns --only few-callers --release --runs 3 --seconds 0.8 --warmup 0.8',
+    keep: paired,
+  },
   curve: { args: 'overload owners --factors 0.25,0.5,1,2,3 --seconds 5 --warmup 6 --runs 3', keep: floods },
   'region-loss': { args: 'regions --only home-lost,home-isolated --runs 10 --at-once 1', keep: distances },
   'other-region-loss': { args: 'regions --only other-lost', keep: distances },
@@ -157,12 +160,13 @@ function contended(results: Results & { options: Record<'items' | 'runs', number
 function paired({
   options,
   pairs = [],
+  release,
   failures,
-}: Results & { options: { runs: number }; failures: string[] }) {
+}: Results & { options: { runs: number }; release?: string; failures: string[] }) {
   if (failures.length > 0) throw new Error(failures.join('; '));
   const bad = pairs.find(({ holdfast }) => holdfast.failed + holdfast.lost > 0);
   if (bad) throw new Error(`${bad.name}: calls have failed`);
-  return { runs: options.runs, pairs };
+  return { runs: options.runs, release, pairs };
 }
 
 function resultPath(name: PartName): string {

@@ -1,6 +1,8 @@
-/** The tables of competing callers and of many small clients. */
+/** The tables of competing callers, of few callers and of many small clients. */
 import { whole } from '../../loadtest/report/text.ts';
 import type { LoopRow } from '../alternatives/patterns/closed-loop.ts';
+import { PAIR_RATIOS_MIN } from '../alternatives/patterns/objectives.ts';
+import type { PairRow, Rival } from '../alternatives/patterns/pairs.ts';
 import { PATTERNS } from '../alternatives/patterns/patterns.ts';
 import { readResult } from './parts.ts';
 import { count, method, table, times } from './text.ts';
@@ -22,20 +24,34 @@ export function patterns(result = readResult('patterns')): string[] {
   ];
 }
 
-/** The README has the other rows of the default server. */
+function rate(row: LoopRow): string {
+  // The rows of other languages have no latency.
+  return count(row.perSecond) + (Number.isFinite(row.p50Ms) ? ` (${times(row.p50Ms)} ms)` : '');
+}
+
+/** A ratio with its objective, in bold if it misses that. */
+function ratio({ name, ratios }: PairRow, rival: Rival): string {
+  const [value, bound] = [ratios[rival], PAIR_RATIOS_MIN[name]?.[rival]];
+  if (value === undefined) return '';
+  if (bound === undefined) return value.toFixed(2);
+  return `${value < bound ? `**${value.toFixed(2)}**` : value.toFixed(2)} (${bound})`;
+}
+
+export function fewCallers(result = readResult('few-callers')): string[] {
+  const rows = result.pairs.map((pair) => [
+    PATTERNS[pair.name].title,
+    count(pair.holdfast.perSecond),
+    ...(['release', 'redis', 'etcd'] as const).map((rival) => ratio(pair, rival)),
+  ]);
+  const head = `row | locks/s | ÷ ${result.release ?? 'release'} | ÷ Redis | ÷ etcd`;
+  return [table(head, rows), method(result)];
+}
+
+/** The rows that `fewCallers` lacks. */
 export function smallClients(result = readResult('patterns')): string[] {
-  const inReadme = readResult('default-server').pairs.map(({ name }) => name);
-  const cell = (row: LoopRow | undefined): string => {
-    if (row === undefined) return '–';
-    // Python's rows have no latency.
-    return count(row.perSecond) + (Number.isFinite(row.p50Ms) ? ` (${times(row.p50Ms)} ms)` : '');
-  };
+  const shown = readResult('few-callers').pairs.map(({ name }) => name);
   const rows = result.pairs
-    .filter(({ name }) => !inReadme.includes(name))
-    .map(({ name, holdfast, holdfastOnEtcd, redis, ratio }) => [
-      `\`${name}\``,
-      ...[holdfast, holdfastOnEtcd, redis].map(cell),
-      ratio.toFixed(2),
-    ]);
-  return [table('locks/s (median wait) | `npm start` | on etcd | Redis | `npm start` ÷ Redis', rows)];
+    .filter(({ name }) => !shown.includes(name))
+    .map((pair) => [PATTERNS[pair.name].title, rate(pair.holdfast), rate(pair.redis), ratio(pair, 'redis')]);
+  return [table(`locks/s (median wait) | version ${result.version} | Redis | ÷ Redis`, rows)];
 }

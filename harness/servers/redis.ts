@@ -14,8 +14,10 @@ export async function startRedis(folder: string, settings: readonly string[] = [
 }
 
 /** This Redis syncs to disk before it responds. */
-export function startDurableRedis(folder: string): Promise<RedisServer> {
-  return startRedis(folder, ['--appendonly', 'yes', '--appendfsync', 'always']);
+export async function startDurableRedis(folder: string, env?: NodeJS.ProcessEnv): Promise<RedisServer> {
+  const settings = ['--appendonly', 'yes', '--appendfsync', 'always'];
+  const [server] = await startOn(await freePorts(1), folder, () => settings, env);
+  return server;
 }
 
 export async function startRedises(
@@ -44,10 +46,11 @@ async function startOn(
   ports: readonly number[],
   folder: string,
   settingsOf: (index: number) => readonly string[],
+  env?: NodeJS.ProcessEnv,
 ): Promise<RedisServer[]> {
   const binary = await provideProgram('redis');
   const servers = ports.map(
-    (port, i) => new RedisServer(binary, join(folder, `redis-${port}`), port, settingsOf(i)),
+    (port, i) => new RedisServer(binary, join(folder, `redis-${port}`), port, settingsOf(i), env),
   );
   await Promise.all(servers.map((server) => server.start()));
   return servers;

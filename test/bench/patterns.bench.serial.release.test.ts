@@ -6,8 +6,10 @@ import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 import { fairnessOf } from '../../bench/alternatives/patterns/closed-loop.ts';
 import { objectivesOf, type Results } from '../../bench/alternatives/patterns/objectives.ts';
+import type { Rival } from '../../bench/alternatives/patterns/pairs.ts';
 import { PARTS, readResult } from '../../bench/figures/parts.ts';
-import { patterns, smallClients } from '../../bench/figures/patterns.ts';
+import { callers } from '../../bench/figures/headline.ts';
+import { fewCallers, patterns, smallClients } from '../../bench/figures/patterns.ts';
 import { ROOT, temporaryFolder } from '../../harness/servers/holdfast.ts';
 import { etcdMissing } from '../servers/missing/etcd.ts';
 import { redisMissing } from '../servers/missing/redis.ts';
@@ -20,18 +22,17 @@ test.skipIf(etcdMissing || redisMissing)('every row has figures for the docs', a
   await promisify(execFile)(process.execPath, [join(ROOT, 'bench/run.ts'), ...args], options);
   const results = JSON.parse(await readFile(join(folder.path, 'out.json'), 'utf8'));
   const kept = PARTS.patterns.keep(results);
-  const { pairs } = PARTS['default-server'].keep(results);
-  const measured = pairs.filter(({ ratio, holdfastOnEtcd }) => ratio > 0 && holdfastOnEtcd!.perSecond > 0);
-  expect([measured.length, measured.filter(({ etcd }) => etcd && etcd.perSecond > 0).length]).toEqual([
-    12, 4,
-  ]);
-  expect([kept.rows.length, kept.growth.length, objectivesOf(kept).length]).toEqual([29, 6, 11]);
+  const measured = (rival: Rival): number => kept.pairs.filter(({ ratios }) => ratios[rival]! > 0).length;
+  expect([measured('redis'), measured('etcd')]).toEqual([27, 3]);
+  expect([kept.rows.length, kept.growth.length, objectivesOf(kept).length]).toEqual([29, 6, 19]);
   for (const row of kept.rows) {
     expect(row).toMatchObject({ failed: 0, lost: 0 });
     expect(Math.min(row.perSecond, row.p50Ms, row.fairness, row.clientUs)).toBeGreaterThan(0);
   }
-  const stored = { ...readResult('gate'), ...kept };
-  expect([...patterns(stored), ...smallClients(stored)].join()).not.toMatch(/NaN|undefined/);
+  const stored = { ...readResult('gate'), ...kept, release: '1.0.0' };
+  expect([patterns, smallClients, fewCallers, callers].flatMap((block) => block(stored)).join()).not.toMatch(
+    /NaN|undefined/,
+  );
 });
 
 test('fairness is the share of the callers that get the turns', () => {

@@ -5,19 +5,14 @@
  * that has a pool runs with several sizes.
  */
 import { execFile } from 'node:child_process';
-import { basename, join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { basename } from 'node:path';
 import { promisify } from 'node:util';
 import { Option } from 'commander';
-import { mustRun } from '../../../src/cli/dev/programs/provide.ts';
-import { ROOT } from '../../../harness/servers/holdfast.ts';
-import { buildJavaProgram, JAVA_LOAD, provideJdk } from '../../../harness/servers/programs/java.ts';
-import { provideGo } from '../../../harness/servers/programs/languages.ts';
 import { startDurableRedis } from '../../../harness/servers/redis.ts';
 import { compare, type Compared, type Metrics } from '../../runner/interleave.ts';
 import { number, runScenario, scenarioCommand } from '../../runner/scenario.ts';
 import { startSystem } from '../../system/system.ts';
-import { buildPython, LOAD_ENV } from './python.ts';
+import { buildGo, buildJava, buildPython, buildTypeScript } from './programs.ts';
 
 interface Options {
   readonly only?: string;
@@ -42,23 +37,6 @@ const command = scenarioCommand('clients')
   .parse();
 const options = command.opts<Options>();
 
-const HERE = join(ROOT, 'bench/alternatives/clients');
-const GO_LOAD = join(ROOT, 'build/clients/go-load');
-
-async function buildTypeScript(): Promise<string[]> {
-  return [process.execPath, fileURLToPath(new URL('./load.ts', import.meta.url))];
-}
-
-async function buildGo(): Promise<string[]> {
-  await mustRun((await provideGo()).path, ['build', '-o', GO_LOAD, '.'], join(HERE, 'go'));
-  return [GO_LOAD];
-}
-
-async function buildJava(): Promise<string[]> {
-  await provideJdk();
-  return ['java', '-cp', await buildJavaProgram(JAVA_LOAD), 'dev.holdfast.bench.Load'];
-}
-
 const COMPARISONS = [
   { title: 'TypeScript', build: buildTypeScript, ours: 'holdfast', theirs: 'redlock' },
   { title: 'Python, asyncio', build: buildPython, ours: 'holdfast-asyncio', theirs: 'redis-asyncio' },
@@ -71,7 +49,7 @@ async function measure(load: readonly string[], client: string, url: string, poo
   // V8 and the JVM reach their speed only after they have compiled the hot code.
   const { callers, warmupSeconds = ['java', 'node'].includes(basename(load[0])) ? 10 : 2, seconds } = options;
   const [program, ...args] = [...load, client, url, callers, pool, warmupSeconds, seconds].map(String);
-  const { stdout } = await promisify(execFile)(program, args, { env: LOAD_ENV });
+  const { stdout } = await promisify(execFile)(program, args);
   const [locks, elapsed, cpu] = stdout.split(' ').map(Number);
   if (!(locks > 0)) throw new Error(`${client} completed no lock, and printed: ${stdout}`);
   return { locksPerSecond: locks / elapsed, cpuUsPerLock: (1e6 * cpu) / locks };

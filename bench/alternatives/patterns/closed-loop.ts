@@ -1,8 +1,9 @@
 /** Runs the callers of one pattern, and measures the turns that end within a time window. */
+import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { quantile, sum } from '../../../loadtest/results/statistics.ts';
+import { mediansOf, quantile, sum } from '../../../loadtest/results/statistics.ts';
 import { coresOf, Threads } from '../../system/threads.ts';
-import { type Client, type Held, LIBRARIES, type LibraryName, withHttp } from './libraries.ts';
+import { type Client, type Held, LIBRARIES, type LibraryName, withHoldfast, withHttp } from './libraries.ts';
 import { type Pattern, type PatternName, PATTERNS } from './patterns.ts';
 
 const CLIENTS = 6;
@@ -17,13 +18,15 @@ export interface Servers {
 export interface LoopTask extends Servers {
   readonly name: PatternName;
   readonly library: LibraryName;
+  /** The folder of the version whose client calls, unless that is this checkout. */
+  readonly release?: string | undefined;
   readonly warmup: number;
   readonly seconds: number;
 }
 
 export interface LoopRow extends Pick<LoopTask, 'name' | 'library'> {
   readonly perSecond: number;
-  /** Of the acquires. Python's rows have NaN. */
+  /** Of the acquires. The rows of other languages have NaN. */
   readonly p50Ms: number;
   readonly p99Ms: number;
   readonly fairness: number;
@@ -43,10 +46,21 @@ export function fairnessOf(turns: readonly number[]): number {
   return sum(turns) ** 2 / (turns.length * sum(turns.map((count) => count ** 2)));
 }
 
-function connect({ name, library, urls }: LoopTask): Client[] {
-  const { callers, isOnDefaultServer, smallClients }: Pattern = PATTERNS[name];
-  const open = smallClients === 'http' && library === 'holdfast' ? withHttp : LIBRARIES[library].connect;
-  const length = smallClients ? callers : isOnDefaultServer ? 1 : CLIENTS;
+/** Errors are added up, because a median would hide those of one run. */
+export function summaryOf(rows: readonly LoopRow[]): LoopRow[] {
+  if (rows.length === 0) return [];
+  const total = (field: 'failed' | 'lost' | 'unserved'): number => sum(rows.map((row) => row[field]));
+  return [{ ...mediansOf(rows), failed: total('failed'), lost: total('lost'), unserved: total('unserved') }];
+}
+
+async function connect({ name, library, urls, release }: LoopTask): Promise<Client[]> {
+  const { callers, storage, smallClients }: Pattern = PATTERNS[name];
+  let open = smallClients === 'http' && library === 'holdfast' ? withHttp : LIBRARIES[library].connect;
+  if (release !== undefined && smallClients !== 'http') {
+    const { Holdfast } = await import(join(release, 'src/client/index.ts'));
+    open = (url: string) => withHoldfast(url, Holdfast);
+  }
+  const length = smallClients ? callers : storage ? 1 : CLIENTS;
   return Array.from({ length }, (_, i) => open(urls[i % urls.length], smallClients ? 1 : callers) as Client);
 }
 
@@ -54,7 +68,7 @@ function connect({ name, library, urls }: LoopTask): Client[] {
 export async function measureLoop(task: LoopTask): Promise<LoopRow> {
   const { name, library } = task;
   const { callers, holdMs = 0, items = 1, prepare }: Pattern = PATTERNS[name];
-  const clients = connect(task);
+  const clients = await connect(task);
   const turns = Array.from({ length: callers }, () => 0);
   const latencies: number[] = [];
   const errors = { failed: 0, lost: 0 };

@@ -27,7 +27,10 @@ export interface Client {
 }
 
 export const LIBRARIES = {
-  holdfast: { connect: withHoldfast, has: ['lock', 'permit', 'group', 'tryGroup', 'holdfast'] },
+  holdfast: {
+    connect: (url: string) => withHoldfast(url),
+    has: ['lock', 'permit', 'group', 'tryGroup', 'holdfast'],
+  },
   'redis-semaphore': { connect: withRedisSemaphore, has: ['lock', 'permit'] },
   redlock: { connect: withRedlock, has: ['lock', 'group', 'tryGroup'] },
   etcd: { connect: withEtcd, has: ['lock'] },
@@ -35,8 +38,8 @@ export const LIBRARIES = {
 
 export type LibraryName = keyof typeof LIBRARIES;
 
-function withHoldfast(url: string): Client {
-  const holdfast = new Holdfast({ url, ttlMs: TTL_MS });
+export function withHoldfast(url: string, OfVersion = Holdfast): Client {
+  const holdfast = new OfVersion({ url, ttlMs: TTL_MS });
   return {
     holdfast,
     lock: (name) => holdfast.acquire(name, WAIT),
@@ -79,10 +82,11 @@ function withRedisSemaphore(url: string, callers: number): Partial<Client> {
   };
 }
 
-function withRedlock(url: string, callers: number): Partial<Client> {
-  const redis = new Redis(url, { enableAutoPipelining: callers > 1 });
+/** @param urls of independent servers, separated by commas */
+function withRedlock(urls: string, callers: number): Partial<Client> {
+  const servers = urls.split(',').map((url) => new Redis(url, { enableAutoPipelining: callers > 1 }));
   const [waiting, trying] = [-1, 0].map(
-    (retryCount) => new Redlock([redis], { retryCount, automaticExtensionThreshold: 0 }),
+    (retryCount) => new Redlock(servers, { retryCount, automaticExtensionThreshold: 0 }),
   );
   return {
     lock: (name) => waiting.acquire([name], TTL_MS),

@@ -1,26 +1,28 @@
 /** Holdfast's objectives under contention. Pure. */
 import type { LoopRow } from './closed-loop.ts';
 import type { GrowthRow } from './growth.ts';
+import type { PairRow, Rival } from './pairs.ts';
 import type { PatternName } from './patterns.ts';
 
-/** The default server, with its embedded shard, and redis-semaphore or redis-py, measured in turns. */
-export interface PairRow {
-  readonly name: PatternName;
-  /** Of the turns per second: the median over the pairs of runs. */
-  readonly ratio: number;
-  readonly holdfast: LoopRow;
-  readonly redis: LoopRow;
-  /** If the libraries include etcd: one process of Holdfast on etcd, and etcd's own locks, in the same turns. */
-  readonly holdfastOnEtcd?: LoopRow;
-  readonly etcd?: LoopRow;
-}
-
-const PAIR_RATIOS_MIN: Partial<Record<PatternName, number>> = {
-  'default-1': 0.65,
-  'default-16': 1.1,
-  'default-500': 2.4,
-  'default-hot': 0.8,
-  'python-8': 0.55,
+/** The least that Holdfast's rate ÷ each rival's should be. Those for `release` refer to 0.14.0. */
+export const PAIR_RATIOS_MIN: Partial<Record<PatternName, PairRow['ratios']>> = {
+  'default-1': { redis: 0.65 },
+  'default-16': { redis: 1.1 },
+  'default-500': { redis: 2.4 },
+  'default-hot': { release: 0.95, redis: 0.8 },
+  'python-8': { redis: 0.55 },
+  'c-1000': { release: 0.95 },
+  'slow-1': { release: 1.7, redis: 1.3 },
+  'slow-16': { release: 1.7, redis: 1.8 },
+  'slow-hot': { release: 0.95 },
+  'slow-c-1': { release: 1.7, redis: 1.3 },
+  'slow-c-8': { release: 1.7, redis: 1.8 },
+  'slow-c-64': { release: 1.4, redis: 1.5 },
+  'slow-c-1000': { release: 0.95 },
+  'slow-python-1': { release: 1.5, redis: 1 },
+  'slow-go-1': { release: 1.5, redis: 1 },
+  'slow-java-1': { release: 1.5 },
+  'replicated-1': { etcd: 1.5 },
 };
 
 export interface Results {
@@ -59,9 +61,8 @@ export function objectivesOf({ rows, growth, pairs = [] }: Results): Objective[]
   add('unserved callers among 1,500', ours('turns')?.unserved, '≤', 0);
   const [worst] = growth.toSorted((a, b) => b.ratio - a.ratio);
   if (worst) add(`worst growth of CPU time per item (${worst.name})`, worst.ratio, '≤', 2);
-  for (const { name, ratio: value } of pairs) {
-    const bound = PAIR_RATIOS_MIN[name];
-    if (bound !== undefined) add(`rate of ${name}: Holdfast ÷ Redis`, value, '≥', bound);
-  }
+  for (const { name, ratios } of pairs)
+    for (const [rival, bound] of Object.entries(PAIR_RATIOS_MIN[name] ?? {}))
+      add(`rate of ${name}: Holdfast ÷ ${rival}`, ratios[rival as Rival], '≥', bound);
   return objectives;
 }

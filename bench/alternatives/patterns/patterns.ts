@@ -12,14 +12,23 @@ interface Caller {
 
 type Acquire = () => Promise<Held>;
 
+/**
+ * `fast` is a server without flags on this machine's disk, and `slow` adds 1 ms to each flush. `replicated` is one
+ * process on three etcd members.
+ */
+export type Storage = 'fast' | 'slow' | 'replicated';
+export type Language = 'C' | 'Python' | 'Go' | 'Java';
+
 export interface Pattern {
   readonly title: string;
   readonly needs: keyof Client;
   readonly callers: number;
-  /** One client calls a server that has no flags, instead of six calling a process on etcd. */
-  readonly isOnDefaultServer?: true;
-  /** Each caller has a connection of its own instead, or in Python a process. Redis is called in the same way. */
-  readonly smallClients?: 'binary' | 'http' | 'python';
+  /** If it is set, one client calls, and the services take turns. Otherwise six call a process on etcd. */
+  readonly storage?: Storage;
+  /** Each caller has a connection of its own instead. Redis is called in the same way. */
+  readonly smallClients?: 'binary' | 'http';
+  /** The callers are in a program of this language, which ignores `prepare`. In C, each has its own connection. */
+  readonly language?: Language;
   readonly holdMs?: number;
   /** The locks of one turn, if it has several, or the states that it delivers. */
   readonly items?: number;
@@ -28,6 +37,12 @@ export interface Pattern {
 
 const ACCOUNTS = 1_000;
 const WATCHERS = 1_000;
+
+export const STORAGE_TITLES: Readonly<Record<Storage, string>> = {
+  slow: '1 ms disk',
+  replicated: 'three replicas',
+  fast: 'fast disk',
+};
 
 export const PATTERNS = {
   free: { title: '500 callers, free locks', needs: 'lock', callers: 500, prepare: ownLock },
@@ -62,22 +77,33 @@ export const PATTERNS = {
     items: 2 * WATCHERS,
     prepare: watched,
   },
-  'default-1': onDefaultServer(1),
-  'default-16': onDefaultServer(16),
-  'default-500': onDefaultServer(500),
-  'default-hot': {
-    ...onDefaultServer(16),
-    title: 'the default server, 16 callers, one lock',
-    prepare: sameLock,
-  },
+  'default-1': oneClient('fast', 1),
+  'default-16': oneClient('fast', 16),
+  'default-500': oneClient('fast', 500),
+  'default-hot': hotLock('fast'),
   'binary-8': smallClients('binary', 8),
   'binary-64': smallClients('binary', 64),
   'binary-1000': smallClients('binary', 1_000),
   'http-8': smallClients('http', 8),
   'http-64': smallClients('http', 64),
   'http-1000': smallClients('http', 1_000),
-  'python-1': smallClients('python', 1),
-  'python-8': smallClients('python', 8),
+  'python-1': inLanguage('fast', 'Python', 1),
+  'python-8': inLanguage('fast', 'Python', 8),
+  'c-1000': inLanguage('fast', 'C', 1_000),
+  'slow-1': oneClient('slow', 1),
+  'slow-16': oneClient('slow', 16),
+  'slow-500': oneClient('slow', 500),
+  'slow-hot': hotLock('slow'),
+  'slow-c-1': inLanguage('slow', 'C', 1),
+  'slow-c-8': inLanguage('slow', 'C', 8),
+  'slow-c-64': inLanguage('slow', 'C', 64),
+  'slow-c-1000': inLanguage('slow', 'C', 1_000),
+  'slow-go-1': inLanguage('slow', 'Go', 1),
+  'slow-python-1': inLanguage('slow', 'Python', 1),
+  'slow-java-1': inLanguage('slow', 'Java', 1),
+  'replicated-1': oneClient('replicated', 1),
+  'replicated-16': oneClient('replicated', 16),
+  'replicated-500': oneClient('replicated', 500),
 } satisfies Record<string, Pattern>;
 
 export type PatternName = keyof typeof PATTERNS;
@@ -92,16 +118,25 @@ function semaphore(callers: number, limit: number, holdMs = 0): Pattern {
   return { title, needs: 'permit', callers, holdMs, prepare };
 }
 
-function onDefaultServer(callers: number): Pattern {
-  const title = `the default server, ${callers} ${callers === 1 ? 'caller' : 'callers'}`;
-  return { title, needs: 'lock', callers, isOnDefaultServer: true, prepare: newLock };
+function oneClient(storage: Storage, callers: number): Pattern {
+  const title = `${STORAGE_TITLES[storage]}, ${callers} ${callers === 1 ? 'caller' : 'callers'}`;
+  return { title, needs: 'lock', callers, storage, prepare: newLock };
+}
+
+function hotLock(storage: Storage): Pattern {
+  const pattern = oneClient(storage, 16);
+  return { ...pattern, title: `${pattern.title} on one lock`, prepare: sameLock };
 }
 
 /** The load driver's workload `small-clients` in a closed loop: one socket, one name and one open request each. */
 function smallClients(kind: NonNullable<Pattern['smallClients']>, callers: number): Pattern {
-  const clients = { binary: 'WebSockets', http: 'HTTP connections', python: 'Python processes' }[kind];
-  const title = `the default server, ${clients} with one caller each: ${whole(callers)}`;
-  return { ...onDefaultServer(callers), title, smallClients: kind, prepare: ownLock };
+  const title = `${STORAGE_TITLES.fast}, ${whole(callers)} ${kind === 'http' ? 'HTTP connections' : 'TypeScript clients'}`;
+  return { ...oneClient('fast', callers), title, smallClients: kind, prepare: ownLock };
+}
+
+function inLanguage(storage: Storage, language: Language, callers: number): Pattern {
+  const title = `${STORAGE_TITLES[storage]}, ${whole(callers)} ${callers === 1 ? 'client' : 'clients'} in ${language}`;
+  return { ...oneClient(storage, callers), title, language };
 }
 
 function newLock({ client, prefix, index }: Caller): Acquire {

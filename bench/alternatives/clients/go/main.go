@@ -1,5 +1,6 @@
 // Command load is the Go side of the scenario clients: load CLIENT URL CALLERS CONNECTIONS WARMUP_SECONDS SECONDS.
-// It prints how many locks the callers acquired and released, in how many seconds, and the CPU seconds.
+// It prints an empty line after the warm-up.
+// It then prints how many locks the callers acquired and released, in how many seconds, and the CPU seconds.
 package main
 
 import (
@@ -80,6 +81,7 @@ func main() {
 		}()
 	}
 	time.Sleep(warmup)
+	fmt.Println()
 	before, startedAt, cpu := count.Load(), time.Now(), cpuTime()
 	time.Sleep(measured)
 	fmt.Println(count.Load()-before, time.Since(startedAt).Seconds(), (cpuTime() - cpu).Seconds())

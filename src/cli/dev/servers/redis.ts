@@ -10,13 +10,20 @@ export class RedisServer extends Supervisor {
   /**
    * @param folder for the log; no data is saved
    * @param settings arguments such as `--maxmemory`, `2mb`; the first may be the path of a configuration file
+   * @param env is added to this process's environment
    */
-  constructor(binary: Binary, folder: string, port: number, settings: readonly string[] = []) {
+  constructor(
+    binary: Binary,
+    folder: string,
+    port: number,
+    settings: readonly string[] = [],
+    env: NodeJS.ProcessEnv = {},
+  ) {
     const args = [...settings, '--port', String(port), '--bind', '127.0.0.1', '--dir', folder, '--save', ''];
     super({
       name: `redis-server on port ${port}`,
       log: join(folder, 'redis.log'),
-      prepare: () => ({ command: binary.path, args }),
+      prepare: () => ({ command: binary.path, args, env: { ...process.env, ...env } }),
       isReady: () => respondsToPing(port),
       stopMs: 5_000,
     });

@@ -42,6 +42,7 @@ public final class Load {
     }
     start.complete(null);
     Thread.sleep((long) (Double.parseDouble(args[4]) * 1_000));
+    System.out.println(); // The warm-up is over.
     double cpu = cpuSeconds();
     long before = count.sum();
     long startedAt = System.nanoTime();
