@@ -3,6 +3,15 @@ import type { Mutation } from './mutation.ts';
 
 export const FRONT_MUTATIONS: readonly Mutation[] = [
   {
+    name: "/v1/caller ignores an admin key's prefixes",
+    file: 'src/api/identity/identity.ts',
+    find: "return (prefixes ?? ['']).every(",
+    replace: 'return [].every(',
+    needsBuild: true,
+    tests: 'test/e2e/access/access',
+    title: 'an admin gets the audit events and the keys within its prefixes',
+  },
+  {
     name: 'the sockets of a revoked key stay valid',
     file: 'src/api/identity/auth.ts',
     find: 'identity.revoked = true;',

@@ -102,4 +102,13 @@ export const TYPESCRIPT_CLIENT_MUTATIONS: readonly Mutation[] = [
     tests: WITH_SERVER,
     title: '--once and --keep turn exit code 0 after',
   },
+  {
+    name: 'run --once cuts off what the command has left running, and records a success',
+    file: 'src/cli/client/run/run.ts',
+    find: 'if (running.length === 0 || this.isLost) return undefined;',
+    replace: 'if (running) return undefined;',
+    needsBuild: true,
+    tests: WITH_SERVER,
+    title: 'fails if it has to end that, and names it',
+  },
 ];
