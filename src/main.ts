@@ -188,14 +188,20 @@ export async function serve(settings: Settings, log: Log, failed: (error: Error)
 
 /**
  * Like `serve`, but with a single slot. Fencing tokens then rise from one test's namespace to the next, and a
- * session has all its locks in one stub, so they expire together.
+ * session has all its locks in one stub, so they expire together. No release is early, or a client that outlives its
+ * service would delay its process's exit, to wait for a confirmation.
  */
 export async function serveTests(
   settings: Settings,
   log: Log,
   failed: (error: Error) => void,
 ): Promise<TestServer> {
-  const { port, front, core } = await open(settings, { ...defaultShards(), slots: 1 }, log, failed);
+  const { port, front, core } = await open(
+    { ...settings, waitsForCommits: true },
+    { ...defaultShards(), slots: 1 },
+    log,
+    failed,
+  );
   return {
     url: listeningUrl(settings, port),
     replaceCallers: (callers) => void front.replaceCallers(callers),
@@ -596,6 +602,7 @@ async function startWorkers(pool: WorkerPool, parts: Parts): Promise<void> {
     cacheConnection: cache?.connection ?? 0,
     hasTrail: audit !== undefined,
     trailsRenewals: settings.auditRenewals,
+    waitsForCommits: settings.waitsForCommits ?? false,
     hasStandby: settings.standby === 'on',
     memoryLimitBytes: parts.memoryLimit.bytes,
   };

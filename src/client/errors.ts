@@ -38,6 +38,8 @@ export class HoldfastError extends Error {
   readonly retryable: boolean;
   /** If the service itself failed, the id of the request in its log. Empty if unknown, as in browsers. */
   requestId = '';
+  /** The oldest holder of a lock that is held, or in use in another mode, if the service reported one. */
+  declare holder?: Holder | undefined;
 
   constructor(code: string, message: string, options: ErrorOptions & { retryable?: boolean } = {}) {
     super(message, options);
@@ -51,8 +53,6 @@ export class LockHeldError extends HoldfastError {
   override name = 'LockHeldError';
   /** The name of the lock. */
   readonly lock: string;
-  /** The oldest holder, if the service reported one. */
-  readonly holder: Holder | undefined;
   /** How many clients wait for the lock. */
   readonly queueLength: number;
   /** The suggested delay before a retry, in milliseconds. */
@@ -161,6 +161,7 @@ export function errorOf(response: OpResponse, name: string): HoldfastError {
   const message = response.detail === '' ? defaultMessage(code, name) : `${code}: ${response.detail}`;
   const error = new HoldfastError(code, message, { retryable: isRetryable(code, status) });
   error.requestId = response.requestId;
+  if (response.holder) error.holder = response.holder;
   return error;
 }
 

@@ -174,7 +174,10 @@ export const FRAME_CALLS = 128;
 export const FRAME_BYTES = 16_384;
 /** A frame is sent when it is longer than FRAME_BYTES, and the longest request has less than 8 KiB. */
 export const BUFFER_BYTES = 24_576;
-/** A client without locks or calls disconnects after this time, because its program may have dropped it. */
+/**
+ * A client without locks or calls disconnects after this time, because its program may have dropped it. Garbage
+ * collection would not do: a hot reload often keeps the old module reachable.
+ */
 export const IDLE_MS = 30_000;
 /** When an unused socket is closed if it always keeps the process alive, as in Bun. */
 export const IDLE_SOCKET_MS = 1_000;

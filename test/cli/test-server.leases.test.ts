@@ -219,6 +219,21 @@ describe('a running test server', () => {
     }
   });
 
+  test('no release is early, so none stays open when its service closes', async () => {
+    const { url, apiKey } = await open();
+    const socket = new WebSocket(`${url}/v1/ws`, 'holdfast.v1.4.json', {
+      headers: { authorization: `Bearer ${apiKey}` },
+    });
+    onTestFinished(() => socket.terminate());
+    await once(socket, 'open');
+    const ask = async (request: object) => {
+      socket.send(JSON.stringify({ id: 1, name: 'a', ...request }));
+      return JSON.parse(String((await once(socket, 'message'))[0]));
+    };
+    const { lockToken } = await ask({ op: 'acquire' });
+    expect(await ask({ op: 'release', lockToken, early: true })).toEqual({ id: 1, status: 204 });
+  });
+
   test('count returns the holders and waiters of its own service', async () => {
     const [{ client, tell }, other] = [await open(), await open()];
     const one = client();

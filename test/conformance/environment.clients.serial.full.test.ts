@@ -30,7 +30,7 @@ const FILES = {
   'other.pem': other.cert,
   'windows.pem': `\ufeff${authority.cert}\n${other.cert}`.replaceAll('\n', '\r\n'),
   'utf-16.pem': Buffer.from(`\ufeff${authority.cert}`, 'utf16le'),
-  'keys.yaml': JSON.stringify({ keys: [{ ...stored, principal: 'shop' }] }),
+  'keys.yaml': JSON.stringify({ keys: [{ ...stored, principal: 'shop', rights: ['lock'] }] }),
 };
 let url: string;
 let proxyUrl: string;

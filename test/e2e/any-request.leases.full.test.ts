@@ -75,7 +75,7 @@ function isAllowedByDocument(operation: Operation, { parameters, body }: Call): 
 /** The rules that the OpenAPI document cannot express, as its description of GET /openapi.json says. */
 function breaksUnwrittenRule({ route }: Operation, { parameters, body }: Call): boolean {
   const has = (name: string): boolean => name in parameters;
-  const { lockToken, atomic, ops, shards } = (body ?? {}) as Record<string, any>;
+  const { lockToken, atomic, ops, shards, waitId, owner, reason } = (body ?? {}) as Record<string, any>;
   const hasDuplicates = (list: { name: string }[]): boolean =>
     new Set(list.map(({ name }) => name)).size < list.length;
   if (route === 'GET /v1/ws' || (/^GET \/v1\/(locks|jobs)$/.test(route) && has('cursor'))) return true;
@@ -83,6 +83,7 @@ function breaksUnwrittenRule({ route }: Operation, { parameters, body }: Call): 
     const isForced = has('force') || has('reason') || has('fencingToken');
     return isForced ? !(has('force') && has('reason')) || has('outcome') : !has('Holdfast-Lock-Token');
   }
+  if (route.endsWith('/cancel-wait')) return (waitId ?? owner) === undefined || reason.trim() === '';
   if ([body ?? {}, ...(ops ?? [])].some(({ permits, limit }) => permits > limit)) return true;
   if (shards !== undefined)
     return hasDuplicates(shards) || shards.every(({ weight }: { weight?: number }) => weight === 0);

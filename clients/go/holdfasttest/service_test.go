@@ -133,7 +133,7 @@ func TestWaitFor(t *testing.T) {
 func TestTheServerGetsNothingThatATestHasChanged(t *testing.T) {
 	t.Setenv("TMPDIR", "/missing")
 	t.Setenv("PATH", "/missing")
-	t.Chdir(t.TempDir())
+	t.Chdir("/")
 	server, err := startServer()
 	if err != nil {
 		t.Fatal(err)

@@ -1,5 +1,6 @@
 /**
- * Decides how many connections a process asks to move in each interval.
+ * Decides how many connections a process asks to move in each interval. The client checks where to, because a redirect
+ * can't name an address behind a balancer. A maximum age of connections would churn a balanced cluster.
  *
  * A process knows the load of the others, but not whether its clients can reach them: a balancer may list only the
  * gateways, or always send a client to the same process. So the tries have fixed bounds, in rate and in time. For

@@ -1,4 +1,5 @@
 /** Fits text and tables into the width of a terminal. */
+// `string-width` would add about 35 ms to the start of every command.
 import { eastAsianWidth } from 'get-east-asian-width';
 
 /** How to shrink a table that is too wide. Columns are named by their headers. */

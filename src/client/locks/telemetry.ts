@@ -4,7 +4,7 @@
  * It does not import `@opentelemetry/api`, which a program may lack, or bundle. It finds the providers where the
  * API keeps them for all its copies, and looks again at each call, so a program may set them up at any time.
  */
-import { HoldfastError, LockHeldError, LockLostError } from '../errors.ts';
+import { HoldfastError, LockLostError } from '../errors.ts';
 import type { HeldLock } from './held-lock.ts';
 import type { Keeper } from './keeper.ts';
 import type { Work } from './using.ts';
@@ -101,7 +101,7 @@ export class Telemetry {
           wait.record((host.now() - startedAt) / 1000, attributes);
           acquires.add(1, attributes);
         });
-        const holder = failure instanceof LockHeldError && failure.holder?.owner;
+        const holder = failure instanceof HoldfastError && failure.holder?.owner;
         if (holder) guarded(() => span?.setAttribute('holdfast.holder', holder));
         end(span, outcome, failure);
       }

@@ -153,14 +153,18 @@ export class MemoryLock {
 
   /** The response to an acquire that did not get the lock. */
   heldResponse(code: 'lock_held' | 'wait_timeout' | 'queue_full'): MemoryResponse {
-    const oldest = this.#byAge.first;
     const delayEndsInMs = this.#delayMs();
     return rejection(code, {
-      ...(oldest && { holder: this.#holderOf(oldest) }),
+      ...this.oldestHolder(),
       ...(delayEndsInMs && { delayEndsInMs, detail: 'The lock is delayed.' }),
       queueLength: this.queue.length,
       retryAfterMs: delayEndsInMs || RETRY_AFTER_MS,
     });
+  }
+
+  oldestHolder(): { holder?: Holder } {
+    const oldest = this.#byAge.first;
+    return oldest ? { holder: this.#holderOf(oldest) } : {};
   }
 
   #holderOf({ params, fencingToken, expiry }: Claim): Holder {

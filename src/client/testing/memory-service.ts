@@ -108,7 +108,7 @@ export class MemoryService {
     if (this.#ended.has(token)) return respond(rejection('not_held'));
     if (params.sessionId && !this.#sessions.has(params.sessionId)) return respond(rejection('session_ended'));
     const conflict = lock.conflictWith(params);
-    if (conflict) return respond(rejection('mode_conflict', { detail: conflict }));
+    if (conflict) return respond(rejection('mode_conflict', { detail: conflict, ...lock.oldestHolder() }));
     if (queue.length === 0 && lock.admits(params)) {
       this.#grant(lock, waiter);
       return lock.changed();

@@ -2,6 +2,9 @@
  * Fixes the size of each worker's young generation. By default, it starts at 1 MiB, so the objects of every open
  * commit are promoted. It then grows large, and is collected so seldom that dead buffers pile up.
  * Either way, a heap as small as ours is collected in full after each 8 MiB.
+ *
+ * The server sets these sizes itself, so they apply however it is started. V8's other flags keep their defaults: more
+ * inlining slows a takeover, and a rehearsal on throwaway state only delays the start.
  */
 import { getHeapStatistics } from 'node:v8';
 import type { ResourceLimits } from 'node:worker_threads';

@@ -5,6 +5,8 @@
  *   main ── batches, ends of connections ──► worker        batches and responses go through
  *        ◄────── responses, other messages ──              shared memory (mailboxes.ts)
  *
+ * The memory is reused, because new buffers would cause frequent garbage collections.
+ *
  * The worker counts the batches that it has taken in shared memory as well. The main thread reads
  * the count when it is awake anyway, and requests a wakeup only while it holds ops back.
  */

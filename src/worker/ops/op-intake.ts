@@ -48,6 +48,7 @@ interface Host extends FastPathHost, WorkerWith<'clock' | 'counters' | 'upgrade'
   readonly quotas: Quotas | undefined;
   readonly memorySpace: { readonly watermark: Watermark };
   readonly cacheConnection: number;
+  readonly waitsForCommits: boolean;
   readonly slots: { readonly sessions: WideSessions };
   readonly bounced: BouncedOps;
   readonly largeStates: StateAdmission;
@@ -72,7 +73,7 @@ export class OpIntake {
     this.roundTrips = shard.roundTrips;
     this.attached = shard.attached;
     this.undecided = shard.undecided;
-    this.early = new EarlyResponses(this.rejections, shard.roundTrips, host.upgrade);
+    this.early = new EarlyResponses(this.rejections, shard.roundTrips, host);
     this.fastPath = new FastPath(host, shard.attached.notifications, shard.roundTrips, this.early);
   }
 

@@ -2,6 +2,7 @@
  * Limits the share of a worker's time that goes to bulk work for which no request waits: the sweeps after a
  * takeover, rebalancing, moves between shards, and loading standby copies.
  *
+ * Small steps alone are not enough: each commit needs several turns of the event loop, and would wait for a step in each.
  * It counts elapsed time, which includes waiting for a core. So that work also slows down on a busy machine.
  */
 import { type Clock, sleep } from '../../platform/clock.ts';

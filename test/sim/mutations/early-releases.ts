@@ -64,7 +64,7 @@ export const EARLY_RELEASE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'releases are early during an upgrade',
     file: RESPONSES,
-    find: ' && this.upgrade.isFinal',
+    find: ' && this.host.upgrade.isFinal',
     replace: '',
     ...ofWorker('before the upgrade is final'),
   },
@@ -130,5 +130,14 @@ export const EARLY_RELEASE_MUTATIONS: readonly Mutation[] = [
     find: 'this.#open.size > this.#early.returned || ',
     replace: 'this.#open.size > 0 || ',
     ...ofClient('thawed process'),
+  },
+  {
+    name: 'the test server releases early',
+    file: 'src/worker/ops/responses/early-responses.ts',
+    find: ' && !this.host.waitsForCommits',
+    replace: '',
+    needsBuild: true,
+    tests: 'test/cli/test-server',
+    title: 'no release is early',
   },
 ];

@@ -111,4 +111,12 @@ export const TYPESCRIPT_CLIENT_MUTATIONS: readonly Mutation[] = [
     tests: WITH_SERVER,
     title: 'fails if it has to end that, and names it',
   },
+  {
+    name: 'a loss listener runs in the context of the request that opened the connection',
+    file: 'src/client/no-request.ts',
+    find: 'hooks?.AsyncLocalStorage?.snapshot() ??',
+    replace: 'undefined ??',
+    tests: 'test/client/live/one-server',
+    title: 'in no request',
+  },
 ];

@@ -10,8 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from ._errors import BadRequestError
-from ._key import key_of
-from ._options import cluster_id_of, urls_of
+from ._options import cluster_id_of, key_of, urls_of
 
 # By option: its variable, and what checks the value.
 _OPTIONS: dict[str, tuple[str, Callable[[str], object]]] = {

@@ -20,6 +20,8 @@ class HoldfastError(Exception):
     """Seconds after which another try makes sense. 0 if the service gave no advice."""
     request_id: str = ""
     """If the service itself failed: the id of the request in its log."""
+    holder: Holder | None = None
+    """The oldest holder of a lock that is held, or in use in another mode. None during a lock delay."""
 
 
 class BadRequestError(HoldfastError, ValueError):
@@ -34,8 +36,6 @@ class LockHeldError(HoldfastError):
     code = "lock_held"
     retryable = True
     name: str = ""
-    holder: Holder | None = None
-    """The oldest holder. None during a lock delay."""
     queue_length: int = 0
 
 
@@ -158,6 +158,7 @@ def error_of(response: Message) -> HoldfastError:
     error.retryable = response.get("retryable", False)
     error.retry_after = response.get("retryAfterMs", 0) / 1000
     error.request_id = response.get("requestId", "")
+    error.holder = holder_of(response["holder"]) if "holder" in response else None
     return error
 
 

@@ -16,7 +16,7 @@ from typing import Any, NamedTuple, Self
 
 from . import _runtime
 from ._claim import Claim
-from ._errors import HoldfastError, LockHeldError, LockLostError
+from ._errors import HoldfastError, LockLostError
 from ._loop import now
 from ._session import BoundClaim
 from ._values import Message
@@ -170,7 +170,7 @@ class AcquireReport:
         details: Message = {}
         if claims and self._kind != "group":
             details["holdfast.fencing_token"] = claims[0].fencing_token
-        elif isinstance(error, LockHeldError) and error.holder and error.holder.owner:
+        elif isinstance(error, HoldfastError) and error.holder and error.holder.owner:
             details["holdfast.holder"] = error.holder.owner
         elif isinstance(error, LockLostError):
             details["holdfast.loss_reason"] = error.reason

@@ -2,7 +2,8 @@
  * The listener on uWebSockets.js.
  *
  * The certificate of a uWS app cannot be changed. So a new certificate gets a new app, which listens on the
- * same port. The previous app stops accepting connections but keeps the ones that it has.
+ * same port. The previous app stops accepting connections but keeps the ones that it has. `addServerName` would miss
+ * clients that connect by IP address.
  */
 import { createServer } from 'node:net';
 import type { TemplatedApp, us_listen_socket, WebSocketBehavior } from 'uWebSockets.js';

@@ -1,6 +1,7 @@
 /**
  * Nobody waits for the 204 that confirms an early release, and a write costs as much as dozens of ops. So a socket holds
- * these responses until its next frame. If none comes, this timer sends them.
+ * these responses until its next frame. If none comes, this timer sends them. One response for many releases would save
+ * little more, and would need an order across shards.
  */
 import type { Clock, Timer } from '../../../platform/clock.ts';
 import { LIMITS } from '../../../platform/limits.ts';

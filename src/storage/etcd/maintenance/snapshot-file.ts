@@ -1,5 +1,6 @@
 /**
- * Reads a snapshot of etcd without a server. The file is a bbolt database: a B+ tree of buckets, each of
+ * Reads a snapshot of etcd without a server or `etcdutl`, which may not be installed where a command runs.
+ * The file is a bbolt database: a B+ tree of buckets, each of
  * which is another tree. All integers of bbolt are little-endian here.
  *
  *   page    id:u64 flags:u16 count:u16 overflow:u32 element*

@@ -21,6 +21,11 @@ interface Rounds {
   readonly isCrowded: boolean;
 }
 
+interface Host {
+  readonly upgrade: UpgradeGate;
+  readonly waitsForCommits: boolean;
+}
+
 const response = new OpResponse();
 
 /** Returns the offset of the response, which has no code and no sections. */
@@ -33,18 +38,18 @@ function writeStatus(out: ResponseBytes, id: number, status: number): number {
 export class EarlyResponses {
   private readonly atOnce: Round;
   private readonly rounds: Rounds;
-  private readonly upgrade: UpgradeGate;
+  private readonly host: Host;
 
   /** @param atOnce its responses are sent without a round trip */
-  constructor(atOnce: Round, rounds: Rounds, upgrade: UpgradeGate) {
+  constructor(atOnce: Round, rounds: Rounds, host: Host) {
     this.atOnce = atOnce;
     this.rounds = rounds;
-    this.upgrade = upgrade;
+    this.host = host;
   }
 
   /** If false, every release gets only its final response. */
   get areOn(): boolean {
-    return !this.rounds.isCrowded && this.upgrade.isFinal;
+    return !this.rounds.isCrowded && this.host.upgrade.isFinal && !this.host.waitsForCommits;
   }
 
   /** Responds to a release whose effect has just been written to `round`. */

@@ -4,6 +4,7 @@ import dev.holdfast.internal.Endpoint;
 import dev.holdfast.internal.Json;
 import java.time.Duration;
 import java.util.Map;
+import java.util.Optional;
 import java.util.function.Supplier;
 
 /** The base of all exceptions of the client. Match on {@link #code}, never on the message. */
@@ -15,12 +16,16 @@ public class HoldfastException extends RuntimeException implements Cloneable {
   private final Duration retryAfter;
   private final String requestId;
 
+  /** Null unless the response names one. */
+  private final transient LockState.Holder holder;
+
   HoldfastException(String code, String message, boolean retryable, Throwable cause) {
     super(message, cause);
     this.code = code;
     this.retryable = retryable;
     this.retryAfter = Duration.ZERO;
     this.requestId = cause instanceof HoldfastException earlier ? earlier.requestId : "";
+    this.holder = null;
   }
 
   HoldfastException(String code, String message, Message response) {
@@ -29,6 +34,7 @@ public class HoldfastException extends RuntimeException implements Cloneable {
     this.retryable = response.flag("retryable");
     this.retryAfter = Duration.ofMillis(response.number("retryAfterMs"));
     this.requestId = response.string("requestId");
+    this.holder = response.has("holder") ? LockState.Holder.of(response.object("holder")) : null;
   }
 
   /**
@@ -52,6 +58,11 @@ public class HoldfastException extends RuntimeException implements Cloneable {
   /** Returns the id that finds a failure in the service's log, or an empty string. */
   public String requestId() {
     return requestId;
+  }
+
+  /** Returns the oldest holder of a lock that is held, or in use in another mode. */
+  public Optional<LockState.Holder> holder() {
+    return Optional.ofNullable(holder);
   }
 
   /** Returns a copy with the current thread's stack, because one failure can reach many callers. */

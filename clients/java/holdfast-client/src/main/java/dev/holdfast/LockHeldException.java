@@ -7,7 +7,6 @@ import java.util.Optional;
 public final class LockHeldException extends HoldfastException {
   private static final long serialVersionUID = 1;
 
-  private final transient LockState.Holder holder;
   private final int queueLength;
 
   LockHeldException(String name, Message response, boolean hasWaited) {
@@ -19,13 +18,13 @@ public final class LockHeldException extends HoldfastException {
             + stateOf(response)
             + (hasWaited ? ", and the wait is over" : ""),
         response);
-    this.holder = response.has("holder") ? LockState.Holder.of(response.object("holder")) : null;
     this.queueLength = (int) response.number("queueLength");
   }
 
   /** Returns the oldest holder. There is none during a lock delay. */
+  @Override
   public Optional<LockState.Holder> holder() {
-    return Optional.ofNullable(holder);
+    return super.holder();
   }
 
   public int queueLength() {

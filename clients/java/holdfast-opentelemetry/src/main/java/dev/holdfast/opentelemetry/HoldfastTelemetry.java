@@ -1,7 +1,6 @@
 package dev.holdfast.opentelemetry;
 
 import dev.holdfast.HoldfastException;
-import dev.holdfast.LockHeldException;
 import dev.holdfast.LockLostException;
 import dev.holdfast.LockState;
 import dev.holdfast.Observer;
@@ -129,12 +128,12 @@ public final class HoldfastTelemetry implements Observer {
 
     @Override
     public void rejected(HoldfastException error) {
-      if (error instanceof LockHeldException held) {
-        held.holder()
-            .map(LockState.Holder::owner)
-            .filter(owner -> !owner.isEmpty())
-            .ifPresent(owner -> acquire.setAttribute("holdfast.holder", owner));
-      } else if (error instanceof LockLostException lost) {
+      error
+          .holder()
+          .map(LockState.Holder::owner)
+          .filter(owner -> !owner.isEmpty())
+          .ifPresent(owner -> acquire.setAttribute("holdfast.holder", owner));
+      if (error instanceof LockLostException lost) {
         acquire.setAttribute(LOSS_REASON, lost.reason());
       }
     }
