@@ -173,7 +173,7 @@ export class MemoryService {
   #downgrade(lock: MemoryLock, { token }: MemoryRequest): MemoryResponse {
     const claim = lock.claimOf(token);
     if (!claim) return rejection('not_held');
-    if (MODES[claim.params.mode] === 'semaphore') return rejection('mode_conflict');
+    if (MODES[claim.params.mode] === 'semaphore') return rejection('mode_conflict', lock.oldestHolder());
     if (MODES[claim.params.mode] === 'exclusive') {
       claim.params = { ...claim.params, mode: MODES.indexOf('shared') };
       this.#serveQueue(lock);

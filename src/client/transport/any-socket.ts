@@ -5,7 +5,7 @@
 import { unsupportedRuntime } from '../errors.ts';
 import { isNode } from '../runtime.ts';
 import { loadHttp, loadSocket } from './node/load.ts';
-import { bunOptionsOf } from './node/trust.ts';
+import { bunOptionsOf } from './trust.ts';
 import {
   openAnySocket as openInBrowser,
   type OpenAnySocket,

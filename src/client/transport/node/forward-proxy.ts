@@ -7,7 +7,7 @@ import http from 'node:http';
 import https from 'node:https';
 import { isIP, type Socket } from 'node:net';
 import tls from 'node:tls';
-import type { TlsOptions } from './trust.ts';
+import type { TlsOptions } from '../trust.ts';
 
 /** Returns undefined for a direct connection. */
 export function proxyFor(target: URL): URL | undefined {

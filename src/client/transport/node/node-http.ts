@@ -14,7 +14,7 @@ import { promisify } from 'node:util';
 import { NEXT_ADDRESS_MS } from '../../limits.ts';
 import { openTunnel, plainRequestThrough, proxyFor } from './forward-proxy.ts';
 import { explainHangUp } from './hang-up.ts';
-import { type TlsOptions, tlsOptionsOf } from './trust.ts';
+import { type TlsOptions, tlsOptionsOf } from '../trust.ts';
 import { type HttpResponse, reportOf, type Trust } from '../web-socket.ts';
 
 /** When an unused connection is closed. Many servers close theirs after 5 s, which could cross a request. */

@@ -6,7 +6,7 @@ import { IDLE_SOCKET_MS, REJECTION_CHARACTERS_MAX } from '../../limits.ts';
 import { AddressRace } from './address-race.ts';
 import { openTunnel, proxyFor } from './forward-proxy.ts';
 import { explainHangUp } from './hang-up.ts';
-import { bunOptionsOf, type TlsOptions, tlsOptionsOf } from './trust.ts';
+import { bunOptionsOf, type TlsOptions, tlsOptionsOf } from '../trust.ts';
 import {
   type AnySocket,
   type HttpResponse,

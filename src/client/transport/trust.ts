@@ -1,6 +1,6 @@
 /** The options with which a connection also trusts a client's own authorities. Browser bundles never import this. */
 import type { SecureContext } from 'node:tls';
-import type { Trust } from '../web-socket.ts';
+import type { Trust } from './web-socket.ts';
 
 export interface TlsOptions {
   readonly secureContext?: SecureContext;
