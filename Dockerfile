@@ -22,7 +22,7 @@ RUN if [ -n "$UWS_TARBALL" ]; then \
 FROM debian:trixie-slim
 LABEL org.opencontainers.image.title="Holdfast" \
     org.opencontainers.image.description="A lock service with fencing tokens over HTTP and WebSocket" \
-    org.opencontainers.image.version="0.14.0" \
+    org.opencontainers.image.version="0.15.0" \
     org.opencontainers.image.licenses="Apache-2.0"
 COPY --from=build /usr/local/bin/node /usr/local/bin/node
 # Node needs this library, which Debian's image lacks.

@@ -10,7 +10,7 @@ import { check, errorsOf } from '../costs/scale/fit.ts';
 import { modelPoints } from '../costs/scale/observe.ts';
 import { clients } from './clients.ts';
 import { callers, headline } from './headline.ts';
-import { profiles, readGoals, readLevels } from './levels.ts';
+import { direct, profiles, readGoals, readLevels } from './levels.ts';
 import { curve } from './overload.ts';
 import { readAuditResults, readResult } from './parts.ts';
 import { fewCallers, patterns, smallClients } from './patterns.ts';
@@ -120,6 +120,7 @@ const BLOCKS: Readonly<Record<string, () => string[]>> = {
   http,
   levels: () => profiles(readLevels()),
   goals: () => profiles(readGoals()),
+  direct,
   patterns,
   fewCallers,
   smallClients,

@@ -4,9 +4,9 @@ import { median } from '../../loadtest/results/statistics.ts';
 import type { LoopRow } from '../alternatives/patterns/closed-loop.ts';
 import type { Side } from '../alternatives/patterns/pairs.ts';
 import { type Pattern, PATTERNS, STORAGE_TITLES } from '../alternatives/patterns/patterns.ts';
-import { isMet, labelOf, missedTargets, readGoals, readLevels } from './levels.ts';
+import { isMet, readLevels } from './levels.ts';
 import { type Context, readResult } from './parts.ts';
-import { homeFault, readPauses } from './pauses.ts';
+import { readPauses } from './pauses.ts';
 import { roughly } from './refit.ts';
 import { measured, table } from './text.ts';
 
@@ -35,23 +35,16 @@ export function callers(result = readResult('few-callers')): string[] {
     ]);
   });
   return [
+    `In [this benchmark](docs/reference/alternatives.md#few-callers-and-small-clients) of version ${result.version}, the callers share one TypeScript client, every store syncs to disk, and all run on ${result.host}:`,
     table('storage | locks/s (median wait) | 1 caller | 16 callers | 500 callers', rows),
-    `Median of ${result.runs}, version ${result.version}: \`${result.command}\`.`,
   ];
 }
 
+/** Three sentences. With the one above the table, that is all that the README says of performance. */
 export function headline(): string[] {
-  const { kill, freeze } = readPauses();
-  const [crash, frozen] = [kill, freeze].map(({ times }) => seconds(median(times)));
-  const failover = readResult('failover');
-  const items = [
-    rates(),
-    `${misses('[service levels]', 'service-levels', readLevels())} ${cores(readLevels())}`,
-    misses('[further goals]', 'further-goals', readGoals()),
-    `When one of three processes crashes, its locks [pause](${PERFORMANCE}#failover) for ${crash}; when it freezes, for ${frozen} (version ${failover.version}).`,
-    regionLoss(),
-  ];
-  return [items.map((item) => `- ${item}`).join('\n')];
+  const pause = seconds(median(readPauses().loaded.times));
+  const crash = `When one of three processes crashes under load, its locks [pause](${PERFORMANCE}#failover) for ${pause}.`;
+  return [[rates(), levels(), crash].join(' ')];
 }
 
 function rates({ rows } = readResult('gate')): string {
@@ -64,28 +57,8 @@ function rates({ rows } = readResult('gate')): string {
   return `In batches, one process serves ${steady}, and ${peak}.`;
 }
 
-function misses(link: string, anchor: string, parts: ReturnType<typeof readLevels>): string {
+function levels(parts = readLevels()): string {
   const rows = parts.flatMap((part) => part.rows);
-  const missed = rows.filter((row) => !isMet(row)).map((row) => `${labelOf(row)} (${missedTargets(row)})`);
-  const met = `Version ${versionsOf(...parts)} meets ${rows.length - missed.length} of ${rows.length} ${link}(${PERFORMANCE}#${anchor})`;
-  return missed.length === 0 ? `${met}.` : `${met}, and misses ${missed.join(' and ')}.`;
-}
-
-function cores(parts: ReturnType<typeof readLevels>): string {
-  const rows = parts.flatMap((part) => part.rows).toSorted((a, b) => a.coresNeeded - b.coresNeeded);
-  const needs = rows.map(({ name, coresNeeded }) => `\`${name}\` ${coresNeeded.toFixed(1)}`);
-  return `With etcd and the load, they need this many of that machine's cores: ${needs.join(', ')}.`;
-}
-
-/** The worse of the two faults, for each figure. */
-function regionLoss(result = readResult('region-loss')): string {
-  const faults = (['is killed', 'is cut off'] as const).map((fault) => homeFault(result, fault));
-  const longest = seconds(Math.max(...faults.flatMap(({ times }) => times)));
-  const [short, long] = [/ of 10 s/, / of 15 s/].map((ttl) =>
-    Math.max(...faults.map(({ runsThatLost }) => runsThatLost(ttl))),
-  );
-  return (
-    `When their home region is lost, global locks pause for up to ${longest}. With a TTL of 15 s, ${long} of ` +
-    `${result.runs} runs lost a lock or session; with 10 s, ${short} did (version ${result.version}).`
-  );
+  const met = `${rows.filter(isMet).length} of ${rows.length} [service levels](${PERFORMANCE}#service-levels)`;
+  return `Version ${versionsOf(...parts)} met ${met} on ${parts[0].host}; they need both cores, and slower cores miss some.`;
 }

@@ -1,6 +1,6 @@
 /** The blocks that show the profiles of loadtest/slo.yaml beside their objectives. */
 import { digits, whole } from '../../loadtest/report/text.ts';
-import { targetName, targetText, valueText } from '../../loadtest/slo/words.ts';
+import { targetText, valueText } from '../../loadtest/slo/words.ts';
 import { readResult, type Result } from './parts.ts';
 import { count, measured, method, table, times } from './text.ts';
 
@@ -31,11 +31,6 @@ export function judged(row: Row): string[] {
   return [targets.join('; '), inconclusive ? '**inconclusive**' : isMet(row) ? 'met' : missed];
 }
 
-export function missedTargets({ checks }: Row): string {
-  const missed = checks.filter(({ met }) => !met);
-  return missed.map(({ target }) => targetName(target)).join(' and ');
-}
-
 /** The profiles that `npm run slo` checks. */
 export function readLevels(): Part[] {
   return (['gate', 'cluster', 'others'] as const).map((name) => readResult(name));
@@ -46,7 +41,7 @@ export function readGoals(): Part[] {
   return (['quorum', 'stretch'] as const).map((name) => readResult(name));
 }
 
-export function labelOf({ name, members, workers = 1 }: Row): string {
+function labelOf({ name, members, workers = 1 }: Row): string {
   const setting = workers > 1 ? ` with \`--workers ${workers}\`` : '';
   return `\`${name}\`${members > 1 ? ` on ${members} members` : ''}${setting}`;
 }
@@ -71,5 +66,14 @@ export function profiles(parts: readonly Part[]): string[] {
       rows.map((row) => cells(row)),
     ),
     `${method(...parts)} Ceiling, P50 / P95 of one run: ${ceilings.join(', ')}.`,
+  ];
+}
+
+export function direct(result = readResult('direct')): string[] {
+  const [forwarded, routed] = result.rows.map(
+    ({ cores, figures }) => `${digits(cores)} cores, with a P50 of ${times(figures!.p50Ms)} ms`,
+  );
+  return [
+    `At ${whole(result.rows[0].rate)} ops/s, three slot owners use ${forwarded}. With direct routing, they use ${routed}. ${method(result)}`,
   ];
 }

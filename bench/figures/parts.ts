@@ -32,6 +32,7 @@ export const PARTS = {
     keep: (of: Outcome) => profiles(of, 3),
   },
   stretch: { args: 'slo --only kafka,sockets,rollout --runs 1', keep: profiles },
+  direct: { args: 'slo --only cluster,cluster-direct --runs 1', keep: profiles },
   http: { args: 'http --runs 3', keep: compared },
   rollouts: { args: 'held --locks 10000000 --events surge', keep: events },
   held: { args: 'held --locks 10000000 --load-seconds 10 --no-restart', keep: heldLocks },

@@ -37,7 +37,7 @@ export function rollouts(result = readResult('rollouts')): string[] {
 }
 
 /** The pause of each run, in ms, and in how many runs a figure that matches `kind` shows a loss. */
-export function homeFault({ figures: all, runs }: Result<'region-loss'>, fault: keyof typeof HOME_FAULTS) {
+function homeFault({ figures: all, runs }: Result<'region-loss'>, fault: keyof typeof HOME_FAULTS) {
   const figures = all.filter(({ what }) => what.startsWith(`${HOME_FAULTS[fault]}:`));
   const times = figures.filter(({ what }) => what.endsWith('slots served')).map(({ value }) => 1_000 * value);
   // Every run has the same figures.

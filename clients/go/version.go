@@ -1,4 +1,4 @@
 package holdfast
 
 // Version is the release of Holdfast that this client belongs to.
-const Version = "0.14.0"
+const Version = "0.15.0"

@@ -4,7 +4,7 @@
 
   <groupId>dev.holdfast</groupId>
   <artifactId>holdfast-parent</artifactId>
-  <version>0.14.0</version>
+  <version>0.15.0</version>
   <packaging>pom</packaging>
 
   <modules>

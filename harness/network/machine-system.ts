@@ -54,7 +54,7 @@ function createSystem(machine: number): void {
     node: process.execPath,
     etcd: ETCD,
     holdfast: '/opt/holdfast/dist/cli/main.js',
-    systemctl: '/opt/holdfast/harness/network/systemctl.sh',
+    systemctl: `${ROOT}/harness/network/systemctl.sh`,
   };
   for (const [name, path] of Object.entries(programs)) symlinkSync(path, `${system}/usr/local/sbin/${name}`);
   writeFileSync(`${system}/usr/local/sbin/sudo`, '#!/bin/sh\nexec "$@"\n', { mode: 0o755 });

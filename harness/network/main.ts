@@ -7,6 +7,7 @@ import { runFault } from './machine-fault.ts';
 import { Machines } from './machines.ts';
 import { RESTORES } from './restores.ts';
 import type { CaseName } from './sandbox.ts';
+import { runUpgrade } from './upgrade.ts';
 import { runVanishedWaiters } from './vanished-waiters.ts';
 
 // The pipe closes when the test runner ends, however it ends.
@@ -15,6 +16,7 @@ const [name, role] = process.argv.slice(2) as [CaseName, Role];
 
 async function runCase(): Promise<unknown> {
   if (name === 'installation') return runInstallation();
+  if (name === 'upgrade') return runUpgrade();
   if (name === 'renewal' || name === 'host-names' || name === 'replacement') return LIFECYCLE[name]();
   if (name === 'interrupted-restore' || name === 'lost-cluster') return RESTORES[name]();
   const machines = await Machines.start(process.cwd(), LEADER[role]);

@@ -14,6 +14,7 @@ export type CaseName =
   | 'vanished-waiters'
   | 'installation'
   | 'renewal'
+  | 'upgrade'
   | 'host-names'
   | 'replacement'
   | 'interrupted-restore'

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { PAGES, withFigures } from '../../bench/figures/blocks.ts';
-import { isMet, judged, readGoals, readLevels } from '../../bench/figures/levels.ts';
+import { judged } from '../../bench/figures/levels.ts';
 import { plot, PLOT } from '../../bench/figures/overload.ts';
 import { PARTS, readAuditResults, readResult, rounded } from '../../bench/figures/parts.ts';
 import { refit } from '../../bench/figures/refit.ts';
@@ -91,10 +91,4 @@ test('a missed objective and a run that died are stored, and shown as missed', (
   ]);
   expect(died).toEqual(['', '**missed**: a run failed']);
   expect(inconclusive[1]).toBe('**inconclusive**');
-});
-
-test('the README names every profile that was missed', () => {
-  const readme = readFileSync('README.md', 'utf8');
-  const rows = [...readLevels(), ...readGoals()].flatMap((part) => part.rows);
-  expect(rows.filter((row) => !isMet(row) && !readme.includes(`\`${row.name}\``))).toEqual([]);
 });

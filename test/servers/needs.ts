@@ -64,7 +64,7 @@ export const NEEDS: readonly (readonly [paths: RegExp, needs: readonly Need[]])[
   [/\.tools\./, [...ARCHIVE, 'HAPROXY', 'REDIS_SERVER', 'PROMETHEUS', 'ALERTMANAGER']],
   [/\.clients\./, ['PYTHON_TOOLS', 'GO', 'STATICCHECK', 'JDK']],
   [/releases\/(?!stored-(?!trail))|\/(eviction|releases|wait)\.etcd/, ['RELEASE']],
-  [/(kafka|release|releases)\.audit|exports\.clients|compare\.bench/, ['RELEASE']],
+  [/(kafka|release|releases)\.audit|exports\.clients|compare\.bench|upgrade\.network/, ['RELEASE']],
   // Without root, these tests are skipped.
   [/\.network\./, process.getuid?.() === 0 ? ['PORCUPINE', ...tools('ip', 'nft')] : []],
   [/cluster\.network\.serial\.full/, process.getuid?.() === 0 ? tools('etcdctl', 'etcdutl') : []],

@@ -5,7 +5,7 @@
   <parent>
     <groupId>dev.holdfast</groupId>
     <artifactId>holdfast-parent</artifactId>
-    <version>0.14.0</version>
+    <version>0.15.0</version>
   </parent>
 
   <artifactId>holdfast-client</artifactId>

@@ -8,13 +8,14 @@ from scripted import PATIENCE, Service
 
 # The clock must be replaced before the package is imported.
 PROGRAM = """
-import itertools, sys, time, types
+import sys, time
 url, limit, sys.path = sys.argv[1], int(sys.argv[2]), sys.argv[3:]
 origin = time.monotonic() - (limit - 1000) / 1000
 time.clock_gettime = lambda _clock: time.monotonic() - origin
 from holdfast import Holdfast, _connection
-_connection.itertools = types.SimpleNamespace(count=lambda _first: itertools.count(limit - 2))
-lock = Holdfast(url).acquire("a", ttl=3)
+client = Holdfast(url)
+client._core().connection._last_id = limit - 3
+lock = client.acquire("a", ttl=3)
 assert lock.fencing_token == limit and 0 < lock.remaining() < 3
 assert lock.lost.wait(60)
 assert _connection.now() > limit / 1000 + 2.5

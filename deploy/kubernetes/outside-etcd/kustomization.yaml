@@ -7,6 +7,6 @@ configMapGenerator:
   - name: shards
     files: [shards.yaml]
 images:
-  - { name: holdfast, newName: registry.example/holdfast, newTag: 0.14.0 }
+  - { name: holdfast, newName: registry.example/holdfast, newTag: 0.15.0 }
 # You can add ../aws and ../scale-by-rate.
 components: [../tls]

@@ -7,7 +7,7 @@ configMapGenerator:
   - name: shards
     files: [shards.yaml]
 images:
-  - { name: holdfast, newName: registry.example/holdfast, newTag: 0.14.0 }
+  - { name: holdfast, newName: registry.example/holdfast, newTag: 0.15.0 }
   - { name: gcr.io/etcd-development/etcd, newTag: v3.6.18 }
 # You can add ../aws and ../scale-by-rate.
 components: [../tls, ../etcd-tls]

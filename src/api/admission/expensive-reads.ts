@@ -66,6 +66,7 @@ export class ExpensiveReads {
   private balancedAt = -Infinity;
   /** The calls of `onThread` that have not ended, and when the first of them began. While there is one, none starts. */
   private working = 0;
+  /** When `working` last left 0. It counts only while that is above 0. */
   private workingSince = 0;
   private timer: Timer | undefined;
   /** When a running request last found slots without an owner (monotonic ms). */

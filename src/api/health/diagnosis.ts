@@ -55,6 +55,7 @@ export class Diagnosis {
   private checkedAt = -Infinity;
   /** Since when each condition has held without a break. Infinity while it doesn't. */
   private fewerOwnersSince = Infinity;
+  /** It is `Infinity` exactly when the last sweep found the same keys in all files. */
   private keysDifferSince = Infinity;
 
   constructor(settings: DiagnosisSettings) {

@@ -64,6 +64,7 @@ export class FindingsExchange {
   private readonly tooOld = new Set<string>();
   /** What was sent last, without the messages, whose details may change all the time. `at` is Infinity during a call. */
   private sent = { summary: '', at: -Infinity };
+  /** True from a failed exchange until the next that succeeds, so an outage is logged once. */
   private isFailing = false;
 
   constructor(settings: ExchangeSettings) {

@@ -38,6 +38,7 @@ export class ShardMembers {
   /** Surveys that could not be made, since the start. */
   errors = 0;
   private readonly settings: ShardMembersSettings;
+  /** By name, exactly the shards of the last `update`. */
   private readonly watched = new Map<string, Watched>();
 
   constructor(settings: ShardMembersSettings) {

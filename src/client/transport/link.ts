@@ -87,6 +87,7 @@ export class WebSocketLink implements Link {
   readonly #out = new Writer();
   readonly #silence = new Silence();
   #isOpen = false;
+  /** False until the response to the first ping, so no server gets a mark that it would reject. */
   #offersEarly = false;
   #isClosed = false;
   #requestId: string | undefined;

@@ -87,5 +87,7 @@ describe.skipIf(etcdMissing).concurrent('the service', () => {
     const compaction = { method: 'POST', headers: { authorization: token }, body: '{"revision":2}' };
     await fetch(`${cluster.endpoints[0]}/v3/kv/compaction`, compaction);
     await until(async () => expect(await metrics(server)).toContain(`${failing} 0`), PATIENT);
+    // This user may not ask for a member's status on every version of etcd, which is no problem of the cluster.
+    expect(await (await fetch(`${server.url}/v1/cluster`)).json()).toMatchObject({ problems: [] });
   });
 });

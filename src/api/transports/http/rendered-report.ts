@@ -25,6 +25,7 @@ export class RenderedReport {
   private readonly render: Render;
   private readonly onThread: OnThread = (work) => this.reads.onThread(work);
   private arrivals = 0;
+  /** It serves a request only if that had arrived when the rendering began, so no response is older than its request. */
   private latest: Rendering | undefined;
 
   constructor(settings: ExpensiveReadsSettings, contentType: string, render: Render) {

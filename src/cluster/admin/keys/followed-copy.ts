@@ -34,11 +34,13 @@ export class FollowedCopy {
   private readonly host: CopyHost;
   /** The shard contained `record` at `modRevision`. Undefined if the copy must be read again. */
   private known: { readonly record: KeyRecord; readonly modRevision: number } | undefined;
+  /** The store's revision at the last read. A lower one means that the shard has gone back in time. */
   private revision = 0;
   /** The open queries that have their receipt. */
   private receipted: ReadonlySet<string> = new Set();
   /** Visits never overlap. `next` begins when `running` has ended, and exists only together with it. */
   private running: Promise<void> | undefined;
+  /** The read that follows `running`, which all callers share until it begins. */
   private next: Promise<void> | undefined;
   private isClosed = false;
 

@@ -60,6 +60,7 @@ const BUSY: KeyRejection = { code: 'overloaded', detail: `${CHANGES_MAX} changes
 export class KeyOperator {
   private readonly settings: KeyOperatorSettings;
   private readonly follower: KeyFollower;
+  /** How many are in progress: at most CHANGES_MAX. */
   private changes = 0;
 
   constructor(settings: KeyOperatorSettings) {

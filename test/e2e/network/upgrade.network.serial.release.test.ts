@@ -1,0 +1,15 @@
+import { expect, test } from 'vitest';
+import type { UpgradeReport } from '../../../harness/network/upgrade.ts';
+import { runCase, sandboxMissing } from './expectations.ts';
+
+test.skipIf(sandboxMissing)(
+  "the latest release's machines are upgraded and rolled back under load",
+  async () => {
+    const report = await runCase<UpgradeReport>('upgrade', 'leader');
+    expect.soft(report.keyBeforeFinal.output).toMatch(/not final/);
+    expect.soft(report.rolledBack.match(/:7420 .* serving /g), report.rolledBack).toHaveLength(3);
+    expect.soft(report.upgraded.match(/:7420 .* serving /g), report.upgraded).toHaveLength(3);
+    expect.soft(report.load.errors).toEqual([]);
+    expect.soft(report.load.turns).toBeGreaterThan(0);
+  },
+);
