@@ -2,7 +2,7 @@
  * Kills, freezes and restarts parts of a cluster of several processes and etcd
  * clusters, one after the other and under load. Contenders check exclusion and
  * fencing tokens, and a steady load measures every pause. `npm run bench -- faults`
- * is the long run, and processes.etcd.leases.test.ts the short one.
+ * is the long run, and processes.etcd.leases.full.test.ts the short one.
  *
  *   for each event: calm ─► fault ─► healed ─► all own their slots again ─► calm
  */

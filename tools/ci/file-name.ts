@@ -1,6 +1,6 @@
 /**
  * A test file's name says how it runs: `NAME[.NEEDS][.front][.KIND][.LEVEL].test.ts`, such as
- * `takeover.etcd.leases.test.ts`. docs/internals/testing.md explains each word.
+ * `fencing.etcd.leases.test.ts`. docs/internals/testing.md explains each word.
  */
 import { basename } from 'node:path';
 

@@ -10,7 +10,7 @@
  *   busy           evictions while busy loops compete for the CPU; not run by default
  *   restart        a single process, restarted after SIGTERM and after kill -9
  *
- * It exits with 1 if there was a violation. test/e2e/chaos/processes.etcd.leases.test.ts runs a short version of
+ * It exits with 1 if there was a violation. test/e2e/chaos/processes.etcd.leases.full.test.ts runs a short version of
  * `events`.
  */
 import { processors } from '../../../loadtest/report/machine.ts';

@@ -13,7 +13,7 @@
  * second permit. It may be bound to a session that has a stub in the slot or may create one, and is then not renewed.
  * Every other case is declined before anything has changed, and the general path
  * (worker/ops/responses/decide.ts, lock/machine.ts) decides it. So no rule exists only here:
- * test/worker/ops/fast-path.compute.test.ts checks that both paths produce the same bytes.
+ * test/worker/ops/fast-path.compute.full.test.ts checks that both paths produce the same bytes.
  */
 import { mayEndEarly } from '../../../lock/early-release.ts';
 import { heldSince } from '../../../lock/held-time.ts';

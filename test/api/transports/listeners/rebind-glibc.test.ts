@@ -1,4 +1,4 @@
-/** Tests the change to the installed binary of uWebSockets.js. test/cli/front.leases.test.ts serves with the result. */
+/** Tests the change to the installed binary of uWebSockets.js. test/cli/front.leases.full.test.ts serves with the result. */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
