@@ -6,9 +6,9 @@ test.skipIf(sandboxMissing)(
   "the latest release's machines are upgraded and rolled back under load",
   async () => {
     const report = await runCase<UpgradeReport>('upgrade', 'leader');
-    expect.soft(report.keyBeforeFinal.output).toMatch(/not final/);
-    expect.soft(report.rolledBack.match(/:7420 .* serving /g), report.rolledBack).toHaveLength(3);
-    expect.soft(report.upgraded.match(/:7420 .* serving /g), report.upgraded).toHaveLength(3);
+    expect.soft(report.keyBeforeFinal.output).toMatch(/once its upgrade is final/);
+    expect.soft(report.rolledBack.match(/\tserving$/gm), report.rolledBack).toHaveLength(3);
+    expect.soft(report.upgraded.match(/\tserving$/gm), report.upgraded).toHaveLength(3);
     expect.soft(report.load.errors).toEqual([]);
     expect.soft(report.load.turns).toBeGreaterThan(0);
   },
