@@ -305,7 +305,8 @@ describe.skipIf(javaMissing).concurrent('Java', () => {
       .at(-1)!
       .split(delimiter)
       .filter((path) => !path.includes('jackson-core'));
-    const running = run(folder.path, [...java.slice(0, -1), paths.join(delimiter), 'Orders']);
+    const command = [...java.slice(0, -1), paths.join(delimiter), 'Orders'];
+    const running = run(folder.path, command, { HOLDFAST_URL: server.url });
     await expect(running).rejects.toThrow(/IllegalStateException: Holdfast needs \S+jackson-core/);
   });
 
