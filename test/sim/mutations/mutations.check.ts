@@ -14,7 +14,7 @@ import { Workshop } from './workshop.ts';
 
 const CONTROL_SEEDS = 20;
 
-const since = env['HOLDFAST_MUTATIONS_SINCE'];
+const since = env['HOLDFAST_MUTATIONS_SINCE'] || undefined;
 const minutes = Number(env['HOLDFAST_MUTATIONS_MINUTES'] ?? Infinity);
 if (!(minutes > 0))
   throw new Error(`HOLDFAST_MUTATIONS_MINUTES must be above 0, not "${env['HOLDFAST_MUTATIONS_MINUTES']}"`);
