@@ -19,6 +19,7 @@ import holdfast
 IS_ASYNC = sys.argv[1] == "asyncio"
 # After the end of its input, the driver ends by itself, or fails after this time.
 ORPHAN_SECONDS = 30
+COMMAND_BYTES_MAX = 64 * 1024 * 1024
 Command = dict[str, Any]
 
 objects: dict[int, Any] = {}
@@ -255,7 +256,11 @@ async def respond(command: Command) -> None:
 
 
 async def serve() -> None:
-    while line := await asyncio.wrap_future(pool.submit(sys.stdin.buffer.readline)):
+    commands = asyncio.StreamReader(COMMAND_BYTES_MAX)
+    await asyncio.get_running_loop().connect_read_pipe(
+        lambda: asyncio.StreamReaderProtocol(commands), sys.stdin
+    )
+    while line := await commands.readline():
         command = json.loads(line)
         tasks[command["id"]] = asyncio.create_task(respond(command))
     for_main_thread.put(None)

@@ -51,17 +51,10 @@ public final class Driver {
     var in = new BufferedReader(new InputStreamReader(System.in, UTF_8));
     for (String line; (line = in.readLine()) != null; ) {
       var driver = new Driver((Map<?, ?>) Json.read(line));
-      Thread worker = start(driver::work);
+      Thread worker = Thread.ofPlatform().daemon().start(driver::work);
       THREADS.put(driver.number("id", 0), worker);
-      start(() -> driver.respondAfter(worker));
+      Thread.startVirtualThread(() -> driver.respondAfter(worker));
     }
-  }
-
-  private static Thread start(Runnable task) {
-    var thread = new Thread(task);
-    thread.setDaemon(true);
-    thread.start();
-    return thread;
   }
 
   /** A lock is in use while the thread that acquired it lives, so that thread ends first. */
