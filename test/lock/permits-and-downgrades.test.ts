@@ -56,6 +56,15 @@ describe('permits', () => {
     ]);
   });
 
+  it('that are reserved for such a waiter go to none behind it', () => {
+    run('acquire', 'a', ofFive(5));
+    run('acquire', 'away', { ...ofFive(3), ...waits(1, 9) });
+    for (const attempt of [2, 3]) run('acquire', `w${attempt}`, { ...ofFive(2), ...waits(attempt) });
+    rig.detach(9);
+    run('release', 'a');
+    expect(granted()).toEqual([2]);
+  });
+
   it('must be the same in a retry', () => {
     run('acquire', 'a', ofFive(2));
     expect([2, 3, 0].map((permits) => run('acquire', 'a', ofFive(permits)).status)).toEqual([200, 422, 422]);

@@ -48,3 +48,22 @@ test('the token of a claim from an earlier owner is remembered', () => {
   rig.run(RELEASE);
   expect(rig.run(ACQUIRE).code).toBe('not_held');
 });
+
+test.each<[string, (rig: SlotRig) => unknown]>([
+  ['a release without the flag', (rig) => rig.run({ ...RELEASE, flags: [] })],
+  [
+    'an expiry',
+    (rig) => {
+      rig.now += 2_000;
+      rig.expireAll();
+    },
+  ],
+])('after %s, the owner and its successor reject a late copy of the acquire', (_, end) => {
+  const rig = new SlotRig();
+  rig.run({ ...ACQUIRE, ttlMs: 1_000 });
+  rig.trip();
+  end(rig);
+  expect(rig.run(ACQUIRE).code).toBe('not_held');
+  rig.takeOver();
+  expect(rig.run(ACQUIRE).code).toBe('not_held');
+});

@@ -287,6 +287,15 @@ describe('a detached waiter', () => {
     expect(notifications()).toEqual(['granted 12 7']);
   });
 
+  it('has the same grace period under a new owner', () => {
+    rig.takeOver();
+    release('h');
+    wait(2, { attempt: 12 });
+    rig.now += LIMITS.reattachMs;
+    rig.expireAll();
+    expect(notifications()).toEqual(['granted 12 6']);
+  });
+
   it('does not live longer than its wait', () => {
     wait(3, { waitMs: 1_000 });
     rig.detach(1);

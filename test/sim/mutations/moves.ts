@@ -48,16 +48,14 @@ export const MOVE_MUTATIONS: readonly Mutation[] = [
     file: 'src/worker/term/checkpoints/checkpoints.ts',
     find: 'arrives ? position.seq :',
     replace: 'arrives ? position.seq + 1 :',
-    profile: 'lostHomes',
-    seeds: 400,
+    tests: 'test/worker/term/checkpoints/planned-commits',
   },
   {
     name: 'a slot moves on before it has a record in its new shard',
     file: 'src/worker/term/checkpoints/checkpoints.ts',
     find: 'owned.lacksRecord = fits;',
     replace: '',
-    profile: 'lostHomes',
-    seeds: 100,
+    tests: 'test/worker/term/checkpoints/checkpoints',
   },
   {
     name: 'a worker retakes a slot that it is moving to another shard',
@@ -79,8 +77,7 @@ export const MOVE_MUTATIONS: readonly Mutation[] = [
     file: 'src/worker/ownership/handover/move-finisher.ts',
     find: 'if (!lives || isOwn) await',
     replace: 'if (isOwn) await',
-    profile: 'lostHomes',
-    seeds: 100,
+    tests: 'test/worker/ownership/handover/move-finisher',
   },
   {
     name: 'a worker that lost the state of a moving slot does not finish the move',
@@ -101,8 +98,7 @@ export const MOVE_MUTATIONS: readonly Mutation[] = [
     file: 'src/worker/maintenance/janitor.ts',
     find: 'return name(key.slice(MOVED_PREFIX.length), checkpoint);',
     replace: 'return;',
-    profile: 'lostHomes',
-    seeds: 400,
+    tests: 'test/worker/maintenance/janitor',
   },
   {
     name: 'a slot gets a checkpoint in the commit that creates its record',
@@ -137,8 +133,7 @@ export const MOVE_MUTATIONS: readonly Mutation[] = [
     file: 'src/cluster/admin/lost-locks.ts',
     find: 'const notedMs = promisedMs(known);',
     replace: 'const notedMs = 0;',
-    profile: 'lostStore',
-    seeds: 100,
+    tests: 'test/cluster/admin/lost-locks',
   },
   {
     name: 'a long TTL is allowed before two shards have recorded it',

@@ -7,8 +7,7 @@ export const SENT_ONCE_MUTATIONS: readonly Mutation[] = [
     file: 'src/lock/table/rows.ts',
     find: 'if ((opFlags & KindFlag.sentOnce.bit) === 0) return true;',
     replace: '',
-    profile: 'kills',
-    seeds: 60,
+    tests: 'test/lock/sent-once',
   },
   {
     name: 'a client says "sent once" although its acquire was duplicated',
@@ -44,7 +43,6 @@ export const SENT_ONCE_MUTATIONS: readonly Mutation[] = [
     file: 'src/lock/transitions.ts',
     find: '!isPending && mustRemember',
     replace: '!isPending && mustRemember && reason !== EndReason.expired',
-    profile: 'kills',
-    seeds: 60,
+    tests: 'test/lock/sent-once',
   },
 ];

@@ -47,8 +47,7 @@ export const WAIT_MUTATIONS: readonly Mutation[] = [
     file: 'src/lock/queue.ts',
     find: '      reserved += claims.permits(row);',
     replace: '      void reserved;',
-    profile: 'waits',
-    seeds: 100,
+    tests: 'test/lock/permits-and-downgrades',
   },
   {
     name: 'a claim is granted during a lock delay',
@@ -103,8 +102,7 @@ export const WAIT_MUTATIONS: readonly Mutation[] = [
     file: 'src/lock/machine.ts',
     find: '    if (waiter.connection !== connection) continue;',
     replace: '    if (waiter.connection !== -1) continue;',
-    profile: 'waits',
-    seeds: 150,
+    tests: 'test/worker/ops/waits',
   },
   {
     name: 'waiters stay attached when the slot changes owner',
@@ -120,8 +118,7 @@ export const WAIT_MUTATIONS: readonly Mutation[] = [
     file: 'src/lock/journal/replay.ts',
     find: 'claims.setFreeAt(row, now + LIMITS.reattachMs);',
     replace: 'claims.setFreeAt(row, now + 1e3 * LIMITS.reattachMs);',
-    profile: 'waits',
-    seeds: 60,
+    tests: 'test/lock/waits',
   },
   {
     name: 'waiters are not notified when their slot is lost',
@@ -153,8 +150,7 @@ export const WAIT_MUTATIONS: readonly Mutation[] = [
     file: 'src/lock/claim-ops.ts',
     find: "  if (waiter !== undefined && (waiter.connection !== op.connection || waiter.attempt !== op.attempt))\n    return out.reject('not_held');\n",
     replace: '  void waiter;\n',
-    profile: 'calm',
-    seeds: 60,
+    tests: 'test/worker/ops/waits',
   },
   {
     name: 'a retried wait leaves the earlier request without a response',
@@ -188,8 +184,7 @@ export const WAIT_MUTATIONS: readonly Mutation[] = [
     find: '  if (contendedLock !== undefined) grantWaiting(decision, contendedLock, 0);\n  return 0;',
     replace:
       '  if (contendedLock !== undefined && kind !== RowKind.waiter) grantWaiting(decision, contendedLock, 0);\n  return 0;',
-    profile: 'waits',
-    seeds: 60,
+    tests: 'test/worker/ops/waits',
   },
   {
     name: 'a wait whose owner is lost is not sent again',
@@ -280,8 +275,7 @@ export const WAIT_MUTATIONS: readonly Mutation[] = [
     file: 'src/lock/endings.ts',
     find: "  if (waiter !== undefined) observer.rejected(slot, waiter, 'session_ended', row);",
     replace: '  void waiter;',
-    profile: 'waits',
-    seeds: 60,
+    tests: 'test/lock/sessions',
   },
   {
     name: 'a session stub never expires after a change of owner',

@@ -4,6 +4,7 @@ import { EFFECT_BYTES_MAX } from '../../../src/lock/journal/effects.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { encodeCommit } from '../../../src/storage/etcd/grpc/messages.ts';
 import { type Commit, CommitTooLarge, ShardError } from '../../../src/storage/store.ts';
+import { holdUp } from '../attached-clients-rig.ts';
 import { acquire, allSlots, type RigWorker, setLimits, type SlotOp, SOON_MS, WorkerRig } from '../rig.ts';
 
 const KiB = 1024;
@@ -179,4 +180,16 @@ it('attempts to take slots that keep failing are reported with their cause', asy
   txn.mockRestore();
   await rig.run(SOON_MS);
   expect(b.counters.failingTasks(0)).not.toContain('takeover');
+});
+
+it('a term that ends during a commit says at once that its outcome is unknown', async () => {
+  const { rig, a } = await alone();
+  holdUp(a);
+  const codes: string[] = [];
+  a.onResponse(a.send([acquire(1, 'holder')])[0], ({ code }) => codes.push(code));
+  await rig.run(50);
+  expect(codes).toEqual([]);
+  a.worker.shards[0].loseTerm();
+  await rig.run(50);
+  expect(codes).toEqual(['outcome_unknown']);
 });

@@ -1,7 +1,7 @@
 /** Commits whose reply is lost. Seeds almost never reach these cases, so they are built step by step. */
 import { expect, it, vi } from 'vitest';
 import { Term } from '../../../src/worker/term/term.ts';
-import { COMMIT_HEADROOM } from '../../../src/storage/store.ts';
+import { COMMIT_HEADROOM, ShardError } from '../../../src/storage/store.ts';
 import { CALM, ModelConnection } from '../../sim/world/model-connection.ts';
 import { ModelStore } from '../../sim/world/model-store.ts';
 import { Random } from '../../../harness/random.ts';
@@ -24,7 +24,7 @@ async function withLostReply() {
     return end;
   };
   const observer = {
-    doubt: () => undefined,
+    doubt: vi.fn(),
     resolved: () => undefined,
     older: () => undefined,
     resigned: vi.fn(),
@@ -51,7 +51,7 @@ async function withLostReply() {
   expect(await play(commit, 100)).toBeUndefined();
   connection.deaf = false;
   const [[beginning]] = txn.mock.calls;
-  return { store, connection, beginning, term, entry, commit, sentAt, play };
+  return { store, connection, observer, beginning, term, entry, commit, sentAt, play };
 }
 
 it('measures times from the first attempt when a commit was sent twice', async () => {
@@ -77,4 +77,22 @@ it('makes no more calls after it finds its last entry committed and its key gone
   expect(await play(term.confirm(), 1_000)).toBe(false);
   expect(await play(term.commit(entry), 1_000)).toBe('lost');
   expect(store.log).toHaveLength(writes);
+});
+
+it('loses a commit that finds neither its key nor its entry', async () => {
+  const { store, term, entry, commit, play } = await withLostReply();
+  await play(commit, 3_000);
+  store.endLease(store.leases[0], 'test');
+  expect(await play(term.commit(entry), 1_000)).toBe('lost');
+});
+
+it('reports no doubt for a call that fails after it was abandoned', async () => {
+  const { connection, observer, term, entry, commit, play } = await withLostReply();
+  await play(commit, 3_000);
+  observer.doubt.mockClear();
+  vi.spyOn(connection, 'commit').mockRejectedValueOnce(new ShardError('unknown', 'it timed out'));
+  const late = term.commit(entry);
+  term.abandon();
+  expect(await play(late, 1_000)).toMatchObject({ name: 'TermAbandoned' });
+  expect(observer.doubt).not.toHaveBeenCalled();
 });
