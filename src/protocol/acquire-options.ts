@@ -3,7 +3,7 @@
  * the OpenAPI schemas are all derived from this table. In an `Op`, an option that was not given is 0.
  *
  * To add an option, append it here, and add it to `Op` (platform/op.ts) and to the client
- * (client/acquire-options.ts). test/api/acquire-options.test.ts then sends it through every path, and
+ * (client/acquire-options.ts). test/api/acquire-options.compute.test.ts then sends it through every path, and
  * names the one that drops it.
  */
 import { LIMITS } from '../platform/limits.ts';

@@ -21,6 +21,6 @@ function failureText({ seed, profile, features, violations, tail }: RunResult, t
     ...more,
     'the end of its trace:',
     ...tail.slice(-tailLines).map((line) => `  ${line}`),
-    `again: HOLDFAST_SIM_SEED=${seed} HOLDFAST_SIM_PROFILE=${profile} HOLDFAST_SIM_FEATURES=${featuresText(features)} npx vitest run test/sim/sim.test.ts`,
+    `again: HOLDFAST_SIM_SEED=${seed} HOLDFAST_SIM_PROFILE=${profile} HOLDFAST_SIM_FEATURES=${featuresText(features)} npx vitest run test/sim/sim.compute.test.ts`,
   ].join('\n');
 }

@@ -50,7 +50,7 @@ export const KINDS: readonly JobKind[] = [
     unit: `${SEEDS_PER_JOB} seeds of the simulation`,
     share: 30,
     keep:
-      'HOLDFAST_SIM_SEED=SEED npx vitest run test/sim/sim.test.ts prints the trace, profile and features. ' +
+      'HOLDFAST_SIM_SEED=SEED npx vitest run test/sim/sim.compute.test.ts prints the trace, profile and features. ' +
       'Add them to test/sim/kept/kept-seeds.ts, with a mark in the fix.',
     // Consecutive seeds go through all profiles.
     job: (first, index) => ({

@@ -1,4 +1,4 @@
-/** The command and the log show no secret. test/platform/config/redact.test.ts has the forms of secrets. */
+/** The command and the log show no secret. test/platform/config/redact.compute.test.ts has the forms of secrets. */
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';

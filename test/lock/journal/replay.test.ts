@@ -132,7 +132,7 @@ describe('rearm', () => {
 
 it('effects copied out of entries restore the same state, however the list splits them', async () => {
   const property = fc.property(history, fc.integer({ min: 1, max: 60 }), (steps, times) => {
-    // Only effects of this version keep their bytes. compact-entries.test.ts copies the others.
+    // Only effects of this version keep their bytes. compact-entries.compute.test.ts copies the others.
     const rig = new SlotRig(1_000, new Slot(SLOT, KEEP_ALL_MS), undefined, FirstVersionWriter);
     for (const step of steps) runStep(rig, step);
     rig.seal();

@@ -13,7 +13,7 @@ const IMAGE = 'localhost/holdfast';
 const RUN = ['run', CHROOT, '--env=HOLDFAST_HOST=127.0.0.1'];
 const SUITES = {
   API: ['test/e2e/api.front.process.test.ts'],
-  TLS: ['test/e2e/access/tls.front.leases.test.ts', 'test/api/tls.front.test.ts'],
+  TLS: ['test/e2e/access/tls.front.leases.test.ts', 'test/api/tls.front.compute.test.ts'],
   'bad-input': [
     'test/e2e/any-request',
     'test/api/transports/http/http',
