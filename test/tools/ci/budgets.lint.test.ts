@@ -9,7 +9,7 @@ const durations = readDurations();
 const npmTest = STAGES.find(({ script }) => script === 'test')!;
 
 test.each([
-  ['npm test', 5, secondsOfStage(npmTest, all, durations)],
+  ['npm test', 3, secondsOfStage(npmTest, all, durations)],
   ['.ci/run', 20, secondsOfLevel('ci', all, durations)],
   ['npm run ci:full', 120, secondsOfLevel('full', all, durations)],
 ])('%s takes at most %d minutes', (_, minutes, seconds) => {
