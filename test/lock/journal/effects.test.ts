@@ -5,6 +5,7 @@ import { describeEntry } from '../../../src/lock/journal/dump.ts';
 import {
   COMPACT_VERSION,
   EFFECT_BYTES_MAX,
+  EffectKind,
   EffectWriter,
   ENTRY_VERSION,
 } from '../../../src/lock/journal/effects.ts';
@@ -161,16 +162,18 @@ describe('a malformed entry', () => {
         const bytes = Uint8Array.from([ENTRY_VERSION, ...parts.flatMap((part) => [...part])]);
         try {
           for (const effect of readAll(bytes)) {
+            expect(Number.isSafeInteger(effect.number)).toBe(true);
+            // These kinds name no claim.
+            if (effect.kind === EffectKind.raised || effect.kind === EffectKind.jobs) continue;
             expect(effect.fencingToken).toBeGreaterThan(0);
             expect(effect.fencingToken).toBeLessThanOrEqual(effect.number);
-            expect(Number.isSafeInteger(effect.number)).toBe(true);
           }
         } catch (error) {
           if (!(error instanceof JournalError)) throw error;
           expect(error.offset).toBeLessThanOrEqual(bytes.length);
         }
       }),
-      { numRuns: 3_000 },
+      { numRuns: 3_000, examples: [[[Uint8Array.of(EffectKind.raised, 0, 1, 2)]]] },
     );
   });
 
