@@ -31,11 +31,22 @@ func newMembers(c *Client) *members {
 }
 
 func (m *members) add(l *Lock) {
-	m.all[l], m.recent[l] = true, true
+	m.all[l] = true
+	m.addRecent(l)
 	// The response to an acquire may come after the keep-alive that lists its lock.
 	if m.forced[l.fencingToken] || m.forced[allForced] {
 		m.suspect(l)
 		m.verifySuspects()
+	}
+}
+
+// addRecent sees to it that a lock which has missed the last keep-alive gets the next one with two
+// thirds of the TTL left.
+func (m *members) addRecent(l *Lock) {
+	m.recent[l] = true
+	s := l.session
+	if at := l.deadline.Add(-2 * s.ttl / 3); l.deadline.Before(s.deadline) && at.Before(s.nextRenewal.at) && !s.isStopped {
+		s.renewAt(at)
 	}
 }
 
@@ -68,7 +79,7 @@ func (m *members) keptAlive(sentAt, now time.Time) {
 			l.inGroup.update()
 		default:
 			// A keep-alive that was sent before a lock was acquired did not renew it.
-			m.recent[l] = true
+			m.addRecent(l)
 		}
 	}
 }

@@ -33,6 +33,7 @@ const BINARY_OPS: Record<number, string> = {
   4: 'get',
   5: 'verify',
   7: 'ping',
+  12: 'session.keepalive',
   13: 'session.end',
 };
 const OPTIONAL = 2;
@@ -78,6 +79,7 @@ export class Tap {
   private readonly broken = new Set<WebSocket>();
   private gate: { matches(request: TappedRequest): boolean; deliveries: (() => void)[] } | undefined;
   private trap: { matches(request: TappedRequest): boolean; caught(deliver: () => void): void } | undefined;
+  private grantTrap: ((deliver: () => void) => void) | undefined;
 
   static async start(toPort: number, prefix = ''): Promise<Tap> {
     const tap = new Tap();
@@ -106,12 +108,22 @@ export class Tap {
 
   /** Keeps back the matching acquires, and passes on everything else. The result delivers them in order. */
   delayAcquires(matches: (request: TappedRequest) => boolean = () => true): () => void {
+    return this.delay((request) => request.op === 'acquire' && matches(request));
+  }
+
+  /** Like `delayAcquires`, for any request. */
+  delay(matches: (request: TappedRequest) => boolean): () => void {
     const deliveries: (() => void)[] = [];
-    this.gate = { matches: (request) => request.op === 'acquire' && matches(request), deliveries };
+    this.gate = { matches, deliveries };
     return () => {
       this.gate = undefined;
       for (const deliver of deliveries) deliver();
     };
+  }
+
+  /** Keeps back the next frame that begins with a grant. Resolves with a function that delivers it. */
+  delayGrant(): Promise<() => void> {
+    return new Promise((caught) => (this.grantTrap = caught));
   }
 
   /** Ends `losesReleases`, and responds to the lost ones as a server does after the failure of their slot owner. */
@@ -174,6 +186,11 @@ export class Tap {
     far.on('message', (frame: Buffer, binary) => {
       if (this.dropsResponses) return;
       this.messages += countMessages(frame, binary);
+      if (this.grantTrap && beginsWithGrant(frame, binary)) {
+        this.grantTrap(() => near.send(frame, { binary }));
+        this.grantTrap = undefined;
+        return;
+      }
       near.send(
         unreported && /v1\.[3-9]/.test(far.protocol) ? greetingOf(unreported, frame, binary) : frame,
         {
@@ -243,6 +260,10 @@ function greetingOf({ load, region }: Process, pong: Buffer, isBinary: boolean):
   frame.writeUInt32LE(load, queueAt);
   frame.writeUInt32LE(detailBytes + 1 + region.length, queueAt + 8);
   return frame;
+}
+
+function beginsWithGrant(frame: Buffer, isBinary: boolean): boolean {
+  return (isBinary ? frame.readUInt16LE(8) : [JSON.parse(String(frame))].flat()[0].status) === 201;
 }
 
 function rejectionOf(code: ErrorCode, id: number, isBinary: boolean): Buffer {

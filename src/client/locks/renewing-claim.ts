@@ -130,6 +130,10 @@ export class RenewingClaim extends Claim {
     this.#schedule();
   }
 
+  protected renewBy(time: number): void {
+    if (time < this.#renewAt) this.#schedule(time);
+  }
+
   #schedule(renewBy = Infinity): void {
     this.#renewAt = Math.min(this.#renewAt, renewBy);
     this.keeper.schedule(this, Math.min(this.#renewAt, this.#dangerAt, this.deadline));

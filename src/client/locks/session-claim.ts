@@ -33,6 +33,12 @@ export class SessionClaim extends RenewingClaim {
     this.#verifySuspects();
   }
 
+  /** A member that has missed the last keep-alive must get the next one with two thirds of the TTL left. */
+  renewInTimeFor({ deadline }: BoundClaim): void {
+    const ttlMs = this.trustedTtlMs;
+    if (deadline < this.deadline - GRID * ttlMs) this.renewBy(Math.floor(deadline - (2 * ttlMs) / 3));
+  }
+
   override warn(): void {
     for (const member of this.members) member.warn();
   }
@@ -53,6 +59,7 @@ export class SessionClaim extends RenewingClaim {
       this.recent.delete(member);
       member.trustUntil(Infinity);
     }
+    for (const member of this.recent.keys()) this.renewInTimeFor(member);
     this.#forced = new Set(response.forced);
     for (const member of this.#postponed) this.#suspects.add(member);
     this.#postponed.clear();
@@ -100,7 +107,8 @@ export class BoundClaim extends Claim {
     session.members.add(this);
     session.recent.set(this, receivedAt);
     this.trustUntil(deadlineOf(call.sentAt, waitedMs, expiresInMs));
-    // The keep-alive that lists this lock may have overtaken its grant.
+    // A keep-alive may have overtaken the grant, and may list this lock.
+    session.renewInTimeFor(this);
     session.verifyIfListed(this);
   }
 

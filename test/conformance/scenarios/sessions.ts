@@ -1,7 +1,33 @@
 /** Locks that live and end together. */
 import { expect } from 'vitest';
 import { pause } from '../../../harness/servers/holdfast.ts';
-import { expectEndsFirst, scenario, untilFree, untilQueued, WAIT } from '../stage.ts';
+import { until } from '../../../harness/patience.ts';
+import { EVENTUALLY, expectEndsFirst, scenario, tapped, untilFree, untilQueued, WAIT } from '../stage.ts';
+
+for (const order of ['before', 'after'])
+  scenario(
+    `a grant that arrives ${order} the response to an earlier keep-alive is renewed in time`,
+    async (scene) => {
+      const ttlMs = 18_000;
+      const { tap, client } = await tapped(scene);
+      const session = await client.session(ttlMs);
+      // Only the session's first lock in a slot gets a full TTL.
+      await (await session.acquire(scene.name)).release();
+      const deliverKeepAlive = tap.delay(({ op }) => op === 'session.keepalive');
+      await until(() => tap.requests.some(({ op }) => op === 'session.keepalive'), EVENTUALLY);
+      const grant = tap.delayGrant();
+      const acquiring = session.acquire(scene.name);
+      const deliverGrant = await Promise.race([grant, acquiring.then(() => expect.unreachable())]);
+      if (order === 'before') deliverGrant();
+      deliverKeepAlive();
+      await until(async () => (await session.remainingMs()) > 0.75 * ttlMs, EVENTUALLY);
+      if (order === 'after') deliverGrant();
+      const lock = await acquiring;
+      // If it waited for the next regular keep-alive, it would be left with a third of the TTL.
+      for (let leftMs = 0; leftMs < 0.75 * ttlMs; await pause(200))
+        expect((leftMs = await lock.remainingMs())).toBeGreaterThan(0.42 * ttlMs);
+    },
+  );
 
 scenario('a session renews its locks, and its end releases them', async ({ client, witness, name }) => {
   const session = await client.session(3_000);

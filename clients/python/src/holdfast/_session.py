@@ -67,6 +67,14 @@ class SessionClaim(Claim):
         call.done = done
         self._connection.submit(call, pause)
 
+    def renew_in_time_for(self, claim: BoundClaim) -> None:
+        """A claim that has missed the last keep-alive must get the next with two thirds of the TTL left."""
+        deadline = claim._deadline[0]
+        renew_at = deadline - self.ttl_ms / 1000 * 2 / 3
+        if deadline < self._deadline[0] and renew_at < self._renew_at and self.keeper.holds(self):
+            self._renew_at = renew_at
+            self.schedule()
+
     def check(self, claim: BoundClaim) -> None:
         """The response to an acquire may come after the keep-alive that lists its claim."""
         if claim.fencing_token in self._forced or _ALL in self._forced:
@@ -134,6 +142,7 @@ class BoundClaim(Claim):
             self._has_own_deadline = False
         else:
             session.lagging.add(self)
+            session.renew_in_time_for(self)
         super().start()
         session.check(self)
 
@@ -163,6 +172,8 @@ class BoundClaim(Claim):
             self.session.lagging.discard(self)
             self.keeper.deadlines.remove(self.token)
             self._report_deadline()
+        else:
+            self.session.renew_in_time_for(self)
 
     def _abandon(self, failure: HoldfastError | None = None) -> None:
         # The one request that ends a living session releases all its claims.

@@ -382,6 +382,16 @@ final class Claim {
     }
   }
 
+  /**
+   * A lock that has missed its session's last keep-alive must get the next one with two thirds of
+   * the TTL left.
+   */
+  void hurryKeepAlive() {
+    if (session.deadline.msAfter(deadline) > 0) {
+      session.renewals.advanceTo(deadline.plus(-2 * session.ttlMs / 3));
+    }
+  }
+
   void stopRenewing() {
     expireAt(null);
     renewals.stop();

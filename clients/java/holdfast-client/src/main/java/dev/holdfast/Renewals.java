@@ -74,6 +74,12 @@ final class Renewals {
     }
   }
 
+  void advanceTo(Moment moment) {
+    if (!isStopped) {
+      next.advanceTo(moment);
+    }
+  }
+
   void add(Change wanted) {
     if (isStopped || claim.msLeft() == 0) {
       wanted.outcome().settle(null, claim.error());

@@ -50,6 +50,7 @@ final class SessionLocks {
   void add(Claim lock) {
     all.add(lock);
     grantedAt.put(lock, EventLoop.now());
+    lock.hurryKeepAlive();
     // The keep-alive's response may have overtaken the grant.
     if (isListed(lock)) {
       suspects.add(lock);
@@ -87,6 +88,8 @@ final class SessionLocks {
       if (sentAt.monotonicMs() > grantedAt.get(lock)) {
         lock.followSession();
         grantedAt.remove(lock);
+      } else {
+        lock.hurryKeepAlive();
       }
     }
     forced = Set.copyOf(response.numbers("forced"));
