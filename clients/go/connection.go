@@ -395,8 +395,8 @@ func (c *connection) dialed(ctx context.Context, d *dialer, rejection *Error) *l
 		c.dial()
 		return nil
 	}
-	if replaced := c.link; replaced != nil {
-		c.spawn(func() { c.retire(replaced, found) })
+	if c.link != nil {
+		c.replace(c.link, found)
 	}
 	c.link, c.unread, c.backlog = found, 0, nil
 	if found == nil {
@@ -514,7 +514,7 @@ func (c *connection) read(ctx context.Context, l *link) {
 			}
 		} else if err == nil {
 			for _, m := range messages {
-				c.listener.lateEvent(m)
+				c.receivedLate(l, m)
 			}
 		}
 		c.mu.Unlock()

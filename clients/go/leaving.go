@@ -29,7 +29,7 @@ func (k *call) mustFinishHere(now time.Time) bool {
 	return k.isInFlight && k.giveUpAt.Sub(now) < now.Sub(k.firstSentAt)
 }
 
-// renewed raises the client's patience after a slow success. A move discards the responses that are on
+// renewed raises the client's patience after a slow success. A move discards most responses that are on
 // their way, and the next server may be as slow.
 func (c *connection) renewed(k *call, now time.Time) {
 	took := now.Sub(k.sentAt)
@@ -90,7 +90,7 @@ func (c *connection) checkRenewals(now time.Time) {
 	}
 }
 
-// checkDelays leaves a server that delays any other call. A move discards the responses that are on their
+// checkDelays leaves a server that delays any other call. A move discards most responses that are on their
 // way. So each one doubles the client's patience, and a service that is slow everywhere can still respond.
 func (c *connection) checkDelays(now time.Time) {
 	// A move would only carry the load to the next server.
@@ -133,17 +133,6 @@ func (c *connection) move(below int) {
 func (c *connection) endMove() {
 	if c.moveBelow > 0 {
 		c.stopDialing()
-	}
-}
-
-// retire closes a replaced link once the new one has queued its waits. It locks the mutex itself.
-func (c *connection) retire(replaced, next *link) {
-	defer replaced.close()
-	for isNeeded := true; isNeeded && c.ctx.Err() == nil; {
-		sleep(c.ctx, overlap)
-		c.mu.Lock()
-		isNeeded = next != nil && c.link == next && (len(c.backlog) > 0 || len(c.agenda.moving) > 0)
-		c.mu.Unlock()
 	}
 }
 

@@ -28,6 +28,8 @@ type link struct {
 	hasEarlyRelease bool
 	// close makes read and write return, and does not block.
 	close context.CancelFunc
+	// late is set when the link is replaced, by request id. It needs the connection's mutex.
+	late map[uint64]lateRenewal
 
 	mu        sync.Mutex
 	unsent    outbox

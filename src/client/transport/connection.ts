@@ -27,7 +27,6 @@ import {
   LINGER_AGAIN_MS,
   LINGER_MS,
   NEW_KEY_MS,
-  OVERLAP_MS,
   PRESUME_QUEUED_MS,
   REST_MS,
   TICK_MS,
@@ -38,6 +37,7 @@ import type { Link } from './link.ts';
 import { EarlyReleases } from './calls/early-releases.ts';
 import { OpenCalls } from './calls/open-calls.ts';
 import * as Op from '../protocol/ops.ts';
+import { ReplacedLinks } from './replaced-links.ts';
 import { StallWarning } from './stall-warning.ts';
 import type { Timer } from '../timers.ts';
 import { CHANGED, MOVE, NO_REQUEST, PING_ID, RELEASED } from '../protocol/wire.ts';
@@ -89,8 +89,7 @@ export class Connection {
   readonly #dialer: Dialer;
   readonly #events: ConnectionEvents;
   #state: ConnectionState = { name: 'idle' };
-  /** The previous link, while it keeps the positions of its waits. Only its events count. */
-  #replaced: { readonly link: Link; readonly timer: Timer } | undefined;
+  readonly #replaced: ReplacedLinks;
   #leftAt = -Infinity;
   /** The last two times that the client left a server because of a rejection, oldest first. */
   #rejectedAt = [-Infinity, -Infinity];
@@ -123,6 +122,7 @@ export class Connection {
     this.#settings = settings;
     this.#events = events;
     this.#open = new OpenCalls(events.count);
+    this.#replaced = new ReplacedLinks(host, this.#open, () => this.#areWaitsMoving());
     this.#stallWarning = new StallWarning(host, this.#open, settings.warnAfterMs);
     this.#nextId = host.lastRequestId ?? 0;
     this.#dialer = new Dialer(host, settings, {
@@ -130,7 +130,9 @@ export class Connection {
       failed: (error) => this.#stallWarning.failed(error),
       rejected: (error) => this.#disconnected(error),
       responded: (link, id, response) =>
-        link === this.#replaced?.link ? this.#replacedResponded(id, response) : this.#responded(id, response),
+        this.#replaced.has(link)
+          ? this.#replacedResponded(link, id, response)
+          : this.#responded(id, response),
       closed: (link, error) => link === this.#link && this.#disconnected(error),
       startedOver: () => {
         this.#dropLink();
@@ -384,11 +386,18 @@ export class Connection {
     this.#draining?.callEnded();
   }
 
-  /** Passes on the events that the new link may have missed. */
-  #replacedResponded(id: number, response: OpResponse): void {
+  /** Passes on the events that the new link may have missed, and the success of a renewal. */
+  #replacedResponded(link: Link, id: number, response: OpResponse): void {
+    if (id === NO_REQUEST && response.status !== MOVE) return this.#events.event(response);
     const call = this.#open.get(id);
-    if (id === NO_REQUEST && response.status !== MOVE) this.#events.event(response);
-    else if (response.status === CHANGED && call && isUnconfirmed(call)) call.responded(response);
+    if (call === undefined) return;
+    if (response.status === CHANGED && isUnconfirmed(call)) return call.responded(response);
+    const sentAt = this.#replaced.sentAt(link, call);
+    if (sentAt === undefined || response.status !== 200 || this.cluster.isReplaced(link)) return;
+    this.forget(call);
+    call.sentAt = sentAt;
+    this.#delays.renewed(call, response.receivedAt);
+    call.responded(response);
   }
 
   /** If the release takes too long, the call times out. */
@@ -441,8 +450,7 @@ export class Connection {
   }
 
   #linked(link: Link): void {
-    this.#closeReplaced();
-    if (this.#link) this.#keepReplaced(this.#link);
+    this.#replaced.replace(this.#link);
     this.#endPauses();
     const state = { name: 'linked', link, linkedAt: this.#host.now(), flow: new FlowControl() } as const;
     this.#state = state;
@@ -492,25 +500,13 @@ export class Connection {
     this.#paused.clear();
   }
 
-  /** Keeps a replaced link open until the new one has queued its waits. */
-  #keepReplaced(link: Link): void {
+  #areWaitsMoving(): boolean {
     const isMoving = (call: Call): boolean => call.waitUntil > 0 && call.sends > 1 && isUnconfirmed(call);
-    const timer = this.#host.after(OVERLAP_MS, () => {
-      const isNeeded = this.#state.flow?.hasBacklog || this.#open.all().some(isMoving);
-      if (isNeeded && link.reportsQueued) this.#keepReplaced(link);
-      else this.#closeReplaced();
-    });
-    this.#replaced = { link, timer };
-  }
-
-  #closeReplaced(): void {
-    this.#replaced?.timer.cancel();
-    this.#replaced?.link.close();
-    this.#replaced = undefined;
+    return this.#state.flow?.hasBacklog || this.#open.all().some(isMoving);
   }
 
   #hangUp(): void {
-    this.#closeReplaced();
+    this.#replaced.closeAll();
     this.#dropLink();
     this.#dialer.stop();
   }

@@ -15,7 +15,7 @@ export function cannotServe(call: Call, code: string): boolean {
 }
 
 /**
- * Finds the calls that a server delays. A move discards the responses that are on their way, so it helps only if
+ * Finds the calls that a server delays. A move discards most responses that are on their way, so it helps only if
  * the server is stuck, and harms if the service is slow everywhere.
  */
 export class Delays {

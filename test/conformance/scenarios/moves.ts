@@ -109,3 +109,25 @@ scenario('overload makes a client back off, and not change servers', async (scen
   Object.assign(tap, { rejectsCalls: false, heldOp: undefined });
   await rejected;
 });
+
+scenario('a renewal that succeeds on a link that the client has left still counts', async (scene) => {
+  const ttlMs = 60_000;
+  const [client, tap] = await behindTaps(scene);
+  const lock = await client.acquire(scene.name, { ttlMs });
+  const renewals = (): number => tap.requests.filter(({ op }) => op === 'renew').length;
+  const deliverFirst = tap.delay(({ op }) => op === 'renew');
+  const renewing = lock.renew({});
+  await until(() => renewals() === 1, EVENTUALLY);
+  const sentBy = performance.now();
+  await sleep(DELAY_MS);
+  tap.delay(({ op }) => op === 'renew');
+  tap.process = { load: 0, region: 'eu' };
+  for (const links of [2, 3]) await askUntil(tap, () => tap.used.length >= links);
+  await sleep(1.25 * OVERLAP_MS);
+  deliverFirst();
+  await renewing;
+  // The time counts from the first copy, because the response may have been on its way since then.
+  const leftMsMax = ttlMs - (performance.now() - sentBy);
+  expect(await lock.remainingMs()).toBeLessThan(leftMsMax);
+  await until(() => tap.openLinks === 1, EVENTUALLY);
+});

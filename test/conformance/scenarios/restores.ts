@@ -3,10 +3,11 @@ import { mkdtemp } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect } from 'vitest';
 import { until } from '../../../harness/patience.ts';
-import { type HoldfastServer, startHoldfast } from '../../../harness/servers/holdfast.ts';
+import { type HoldfastServer, pause, startHoldfast } from '../../../harness/servers/holdfast.ts';
 import { holdfast } from '../../cli/command.ts';
 import { Relay } from '../../client/live/relay.ts';
 import { clusterOf, EVENTUALLY, open, scenario, stage } from '../stage.ts';
+import { Tap } from '../tap.ts';
 
 let old: HoldfastServer;
 let restored: HoldfastServer;
@@ -60,4 +61,23 @@ scenario('a new client that reaches both takes the restored server', async (scen
   await client.acquire(scene.name);
   const state = await fetch(`${restored.url}/v1/locks/${encodeURIComponent(scene.name)}`);
   expect(await state.json()).toMatchObject({ held: true });
+});
+
+scenario('a late renewal on the replaced server does not count', async (scene) => {
+  const [toOld, toRestored] = await Promise.all([Tap.start(old.port), Tap.start(restored.port)]);
+  scene.onTestFinished(() => [toOld, toRestored].forEach((tap) => tap.stop()));
+  toRestored.isDown = true;
+  const clusterId = await clusterOf(old);
+  const client = await open(scene, { urls: [toOld.url, toRestored.url], timeoutMs: 10_000, clusterId });
+  const lock = await client.acquire(`${scene.name}/late`);
+  const [deliverOld, deliverRestored] = [toOld, toRestored].map((tap) =>
+    tap.delay(({ op }) => op === 'renew'),
+  );
+  [toOld.isDown, toRestored.isDown] = [true, false];
+  const renewing = lock.renew({});
+  await until(() => toRestored.requests.some(({ op }) => op === 'renew'), EVENTUALLY);
+  deliverOld();
+  await pause(500);
+  deliverRestored();
+  await expect(renewing).rejects.toMatchObject({ code: 'lock_lost' });
 });

@@ -80,7 +80,7 @@ class Cluster:
         if link.cluster == self.id:
             self._learn(link)
             problem = f"leads to an older copy of cluster {self.id}, which a restore has replaced"
-            return self._skip(link.url, problem) if self._is_replaced(link) else None
+            return self._skip(link.url, problem) if self.is_replaced(link) else None
         if not self._is_pinned and (self._is_embedded or not link.is_embedded):
             self._others[link.url] = link
         return self._skip(link.url, f"leads to cluster {link.cluster}, not to cluster {self.id}")
@@ -116,11 +116,11 @@ class Cluster:
         self.found()
         return True
 
-    def _is_replaced(self, link: Link) -> bool:
+    def is_replaced(self, link: Link) -> bool:
         return link.restore < self.restore
 
     def _learn(self, link: Link) -> None:
-        if link.cluster != self.id or self._is_replaced(link):
+        if link.cluster != self.id or self.is_replaced(link):
             return
         self._is_embedded = link.is_embedded
         if link.restore > self.restore:

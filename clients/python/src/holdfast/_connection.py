@@ -33,7 +33,7 @@ from ._errors import (
     unknown_outcome,
 )
 from ._flow_control import FlowControl
-from ._leaving import RENEWALS, Delays
+from ._leaving import RENEWALS, Delays, LateRenewals
 from ._link import PING, Link
 from ._loop import now, wall_time
 from ._open_calls import OpenCalls
@@ -82,7 +82,7 @@ class Connection:
         self._link: Link | None = None
         self._flow_control = FlowControl()
         self._linked_at = 0.0
-        self._replaced: set[Link] = set()
+        self._replaced: dict[Link, LateRenewals] = {}
         self._calls = OpenCalls()
         self._open = self._calls.by_id
         self._last_id = 0
@@ -231,7 +231,7 @@ class Connection:
 
     def _received(self, link: Link, message: Message) -> None:
         if link is not self._link:
-            self._listener.late_event(message)
+            self._received_late(link, message)
             return
         if self._quiet >= limits.SILENCE and self._search_until is None:
             self._stop_dialing()
@@ -249,6 +249,14 @@ class Connection:
                 self._moving = self.runtime.spawn(self._move(link, message["below"]))
         elif number is None:
             self._listener.event(message)
+
+    def _received_late(self, link: Link, message: Message) -> None:
+        renewals = None if self.cluster.is_replaced(link) else self._replaced.get(link)
+        if renewals is not None and (call := renewals.succeeded(message)):
+            self._delays.renewed(call, now())
+            self.finish(call, message)
+        else:
+            self._listener.late_event(message)
 
     def _may_move(self) -> bool:
         return not self.is_closing and not any(call.may_have_forced() for call in self._open.values())
@@ -386,7 +394,7 @@ class Connection:
 
     def _switch(self, link: Link) -> None:
         if self._link is not None:
-            self._replaced.add(self._link)
+            self._replaced[self._link] = LateRenewals(self._open)
             self.runtime.loop.call_later(limits.OVERLAP, self._close_replaced, self._link, link)
         self._link, self._linked_at, self._quiet = link, now(), 0.0
         self._flow_control = FlowControl()
@@ -406,10 +414,10 @@ class Connection:
 
     def _close_replaced(self, link: Link, successor: Link) -> None:
         has_waits = self._flow_control.backlog or any(call.is_rejoining() for call in self._calls.waits)
-        if has_waits and successor is self._link:
+        if (has_waits and successor is self._link) or self._replaced[link].are_awaited():
             self.runtime.loop.call_later(limits.OVERLAP, self._close_replaced, link, successor)
             return
-        self._replaced.discard(link)
+        del self._replaced[link]
         link.close()
 
     def _disconnected(self, link: Link, error: HoldfastError) -> None:

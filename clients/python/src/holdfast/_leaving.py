@@ -3,21 +3,49 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Collection, Container
+from collections.abc import Collection, Container, Mapping
 from operator import attrgetter
 
 from . import _limits as limits
 from ._call import Call
+from ._loop import now
+from ._values import Message
 
 RENEWALS = ("renew", "session.keepalive")
 # Renewals have their own rule. A listing is slow on any server, and a forced release can't be sent again.
 _NEVER_DELAYED = (*RENEWALS, "list", "force")
 
 
+class LateRenewals:
+    """The renewals that a replaced link has yet to respond to. On a slow service they succeed there first."""
+
+    def __init__(self, open_calls: Mapping[int, Call]) -> None:
+        """Call this before the next link sends the open calls."""
+        self._open = open_calls
+        self._give_up_at = now() + limits.LATE_RENEWAL
+        self._copies = {
+            call.id: (call, call.sent_at, call.wall_offset)
+            for call in open_calls.values()
+            if call.op in RENEWALS and call.silent_for is not None
+        }
+
+    def are_awaited(self) -> bool:
+        return now() < self._give_up_at and any(call.id in self._open for call, _, _ in self._copies.values())
+
+    def succeeded(self, message: Message) -> Call | None:
+        """Returns the open renewal whose success this is, with the times of that link's copy."""
+        copy = self._copies.pop(message.get("id", 0), None)
+        if copy is None or copy[0].id not in self._open or message.get("status") != 200:
+            return None
+        call, sent_at, wall_offset = copy
+        call.sent_at, call.wall_offset = sent_at, wall_offset
+        return call
+
+
 class Delays:
     """Finds the calls that a server delays.
 
-    A move discards the responses that are on their way. So a slow renewal that succeeds raises the client's
+    A move discards most responses that are on their way. So a slow renewal that succeeds raises the client's
     patience, and each move for another call doubles it. A service that is slow everywhere can then still
     respond.
     """

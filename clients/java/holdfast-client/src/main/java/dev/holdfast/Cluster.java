@@ -78,7 +78,7 @@ final class Cluster {
     String problem;
     if (!report.id().equals(id)) {
       problem = " leads to cluster " + report.id() + ", not to cluster " + id;
-    } else if (report.restore() < restore) {
+    } else if (isReplaced(report)) {
       problem = " leads to an older copy of cluster " + id + ", which a restore has replaced";
     } else {
       return null;
@@ -87,6 +87,10 @@ final class Cluster {
       Log.write(Level.WARNING, endpoint + problem + ". The client skips this address.");
     }
     return new UnavailableException(endpoint + problem, null);
+  }
+
+  boolean isReplaced(ClusterReport report) {
+    return report.restore() < restore;
   }
 
   void join(ClusterReport chosen) {

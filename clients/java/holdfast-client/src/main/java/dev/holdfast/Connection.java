@@ -8,6 +8,7 @@ import dev.holdfast.internal.Limits;
 import dev.holdfast.internal.Log;
 import java.lang.System.Logger.Level;
 import java.util.ArrayDeque;
+import java.util.HashMap;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
@@ -67,7 +68,7 @@ final class Connection implements Dialer.Listener {
   private final Dialer dialer;
   private final Leaving leaving;
   private final OpenCalls open = new OpenCalls();
-  private final Set<Link> replaced = new HashSet<>();
+  private final Map<Link, LateRenewals> replaced = new HashMap<>();
   private long lastId = Link.UNUSED_ID;
 
   private Link link;
@@ -428,19 +429,19 @@ final class Connection implements Dialer.Listener {
     Link old = link;
     link = next;
     if (old != null) {
-      replaced.add(old);
+      replaced.put(old, new LateRenewals(open));
       Queue<Call> moving = new ArrayDeque<>(open.all());
       loop.after(Limits.OVERLAP_MS, () -> retire(old, next, moving));
     }
   }
 
-  /** Closes a replaced link once the next one has queued its waits. */
+  /** Closes a replaced link once the next one has queued its waits, and its renewals have ended. */
   private void retire(Link old, Link next, Queue<Call> moving) {
     boolean hasBacklog = next != null && next.flow.hasBacklog();
     while (!hasBacklog && !moving.isEmpty() && !isMovingWait(moving.element())) {
       moving.remove();
     }
-    if (next != null && next == link && !moving.isEmpty()) {
+    if ((next != null && next == link && !moving.isEmpty()) || replaced.get(old).areAwaited()) {
       loop.after(Limits.OVERLAP_MS, () -> retire(old, next, moving));
     } else {
       replaced.remove(old);
@@ -462,7 +463,18 @@ final class Connection implements Dialer.Listener {
       dialer.cluster.found();
       messages.forEach(this::dispatch);
     } else {
-      messages.forEach(listener::lateEvent);
+      messages.forEach(message -> receivedLate(from, message));
+    }
+  }
+
+  private void receivedLate(Link from, Message message) {
+    LateRenewals renewals = dialer.cluster.isReplaced(from.cluster) ? null : replaced.get(from);
+    Call renewal = renewals == null ? null : renewals.succeeded(message);
+    if (renewal == null) {
+      listener.lateEvent(message);
+    } else {
+      leaving.responded(from, renewal, "");
+      finish(renewal, message, null);
     }
   }
 
@@ -569,7 +581,7 @@ final class Connection implements Dialer.Listener {
 
   private void hangUp() {
     leaving.stop();
-    replaced.forEach(Link::close);
+    replaced.keySet().forEach(Link::close);
     dropLink();
   }
 

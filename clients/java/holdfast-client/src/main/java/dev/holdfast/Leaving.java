@@ -115,7 +115,7 @@ final class Leaving {
   }
 
   /**
-   * Raises the client's patience after a slow success. A move discards the responses that are on
+   * Raises the client's patience after a slow success. A move discards most responses that are on
    * their way, and the next server may be as slow.
    */
   private void renewed(Call renewal, long now) {
@@ -164,7 +164,7 @@ final class Leaving {
   }
 
   /**
-   * Leaves a server that delays any other call. A move discards the responses that are on their
+   * Leaves a server that delays any other call. A move discards most responses that are on their
    * way. So each one doubles the client's patience, and a service that is slow everywhere can still
    * respond.
    */

@@ -122,6 +122,9 @@ public final class Limits {
   /** Closing a socket withdraws its waits, so a replaced link stays open until they have moved. */
   public static final long OVERLAP_MS = 2_000;
 
+  /** How long a replaced link waits for responses to its renewals: a server's request timeout. */
+  public static final long LATE_RENEWAL_MS = 10_000;
+
   /** How long a release is retried. The TTL is no bound, because a failover restarts it. */
   public static final long RELEASE_RETRY_MS = 86_400_000;
 
