@@ -51,7 +51,7 @@ export const PARTS = {
   },
   patterns: { args: 'patterns', keep: contended },
   'few-callers': {
-    args: 'patterns --only few-callers --release --runs 3 --seconds 0.8 --warmup 0.8',
+    args: 'patterns --only few-callers --release --runs 5 --seconds 1 --warmup 2',
     keep: paired,
   },
   curve: { args: 'overload owners --factors 0.25,0.5,1,2,3 --seconds 5 --warmup 6 --runs 3', keep: floods },
