@@ -137,7 +137,7 @@ AVOID_INTERVAL: Final = 10.0
 # Closing a socket withdraws its waits. So a replaced link stays open until the next one has them.
 OVERLAP: Final = 2.0
 # It also waits this long for the responses to its renewals, which come within the server's request timeout.
-LATE_RENEWAL = 10.0
+LATE_RENEWAL: Final = 10.0
 # When a long wait is sent again, well before the service would end it.
 CONTINUE_AFTER: Final = 240.0
 # How long the release of a granted claim is retried. Its TTL is no bound, because a failover restarts it.

@@ -166,8 +166,10 @@ class BoundClaim(Claim):
             self.session.lose(reason)
 
     def kept_alive(self, call: Call) -> None:
+        if self._time_to_keep() == 0:
+            return
         # A keep-alive that was sent before the grant may not have renewed this claim.
-        if call.sent_at >= self._granted_at and self._time_to_keep() > 0:
+        if call.sent_at >= self._granted_at:
             self._has_own_deadline = False
             self.session.lagging.discard(self)
             self.keeper.deadlines.remove(self.token)

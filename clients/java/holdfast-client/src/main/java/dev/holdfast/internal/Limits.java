@@ -122,7 +122,7 @@ public final class Limits {
   /** Closing a socket withdraws its waits, so a replaced link stays open until they have moved. */
   public static final long OVERLAP_MS = 2_000;
 
-  /** How long a replaced link waits for responses to its renewals: a server's request timeout. */
+  /** How long a replaced link waits for its renewals. Servers respond within 8 s by default. */
   public static final long LATE_RENEWAL_MS = 10_000;
 
   /** How long a release is retried. The TTL is no bound, because a failover restarts it. */
