@@ -40,7 +40,12 @@ func TestAScheduleVisitsExactlyTheLocksThatAreDue(t *testing.T) {
 
 func TestTheLocksOfASessionLeaveTheScheduleAndAreAllVerifiedIfTooManyWereForced(t *testing.T) {
 	t.Parallel()
-	s := newService(t, "session.keepalive", "verify")
+	s := newService(t, "acquire", "session.keepalive", "verify")
+	go func() {
+		for range 2 * verifiesMax {
+			(<-s.requests["acquire"]).grant(fields{"expiresInMs": time.Hour.Milliseconds()})
+		}
+	}()
 	client := s.client()
 	session, err := client.Session(background, TTL(time.Hour))
 	is(t, err, nil)

@@ -53,7 +53,7 @@ def test_a_sleep_that_only_the_wall_clock_shows_is_signalled(client: Holdfast) -
 
 def test_a_lock_that_ends_before_its_session_is_signalled(client: Holdfast, service: Service) -> None:
     session = client.session(ttl=600)
-    service.manual = {"acquire"}
+    service.manual = {"acquire", "session.keepalive"}
     acquiring = in_background(lambda: signal_of(session.acquire("a")))
     service.next("acquire").grant(expiresInMs=1_300)
     assert acquiring.result(PATIENCE).wait(PATIENCE)
