@@ -15,7 +15,7 @@ import { type PartName, PARTS, readAuditResults, readResult, rounded, store } fr
 import { refit } from './refit.ts';
 
 const NAMES = Object.keys(PARTS) as PartName[];
-/** Ends a part that hangs. The longest takes about a quarter of an hour. */
+/** Ends a part that hangs. The longest takes about 20 minutes. */
 const PART_MS_MAX = 1_800_000;
 const FITTED = 'src/cli/capacity/fitted.ts';
 const failures: string[] = [];

@@ -122,7 +122,7 @@ const (
 	avoidInterval = 10 * time.Second
 	// Closing a socket withdraws its waits. So a replaced link stays open until the next one has them.
 	overlap = 2 * time.Second
-	// It also waits this long for the responses to its renewals, which come within the request timeout.
+	// lateRenewalMax is how long a replaced link waits for its renewals. Servers respond within 8 s by default.
 	lateRenewalMax = 10 * time.Second
 	// continueAfter is when a long wait is sent again, well before the service would end it.
 	continueAfter = 4 * time.Minute

@@ -149,7 +149,7 @@ export const UNREAD_CALLS_HARD_MAX = 8_192;
 export const PING_EVERY_CALLS = 1_024;
 /** Closing a link withdraws its waits. So a replaced link stays open until the next one has them. */
 export const OVERLAP_MS = 2_000;
-/** It also waits this long for the responses to its renewals, which a server sends within its request timeout. */
+/** How long a replaced link waits for its renewals. Servers respond within 8 s by default. */
 export const LATE_RENEWAL_MS = 10_000;
 /** When a long wait is resent, well before the service would end it. */
 export const CONTINUE_AFTER_MS = 240_000;

@@ -39,7 +39,7 @@ export class ReplacedLinks {
     this.#last = link;
     for (const [earlier, replaced] of this.#links) if (!this.#owesRenewal(replaced)) this.#close(earlier);
     if (link === undefined) return;
-    const renewals = this.#open.all().filter((call) => isRenewal(call) && call.silentMs !== undefined);
+    const renewals = this.#open.active().filter((call) => isRenewal(call) && call.silentMs !== undefined);
     const sentAt = new Map(renewals.map((call) => [call, call.sentAt]));
     const replaced = { sentAt, giveUpAt: this.#host.now() + LATE_RENEWAL_MS };
     this.#links.set(link, replaced);

@@ -136,7 +136,7 @@ SEARCH: Final = SILENCE + AVOID
 AVOID_INTERVAL: Final = 10.0
 # Closing a socket withdraws its waits. So a replaced link stays open until the next one has them.
 OVERLAP: Final = 2.0
-# It also waits this long for the responses to its renewals, which come within the server's request timeout.
+# How long a replaced link waits for its renewals. Servers respond within 8 s by default.
 LATE_RENEWAL: Final = 10.0
 # When a long wait is sent again, well before the service would end it.
 CONTINUE_AFTER: Final = 240.0
