@@ -9,12 +9,31 @@ permissions:
   contents: read
 
 jobs:
-  # It includes ci:full, and publishes nothing.
-  release:
+  # The stages of ci:full, and then those that only a release needs. Nothing is published.
+  stage:
+    strategy:
+      fail-fast: false
+      matrix:
+        stages:
+          - types lint test node-listener
+          - compute
+          - leases serial
+          - compute.full
+          - leases.full
+          - serial.full
+          - node-front etcd-3.4 etcd-3.7
+          - compute.release leases.release
+          - serial.release
+          - nginx-uws nginx-node direct-routing
+          - mutations
+          - image
+          - compare
+          - packages
     uses: ./.github/workflows/level.yml
     with:
       script: release
-      minutes: 350
+      arguments: ${{ matrix.stages }}
+      minutes: 300
 
   search:
     uses: ./.github/workflows/level.yml

@@ -1,4 +1,4 @@
-# Prepares a machine, and runs one level of CI, or the search. Everything else is in the npm script.
+# Prepares a machine, and runs some stages of CI, or the search. Everything else is in the npm script.
 name: Level
 
 on:
@@ -54,21 +54,23 @@ jobs:
             !~/.cache/holdfast/images
             ~/.cache/go-build
             ~/go/pkg/mod
-          key: ${{ inputs.script }}-${{ hashFiles('src/cli/dev/programs/**', 'harness/servers/programs/**', 'test/servers/needs.ts', 'harness/servers/release.ts') }}
-          restore-keys: ${{ inputs.script }}-
+          key: ${{ inputs.script }}-${{ inputs.arguments }}-${{ hashFiles('src/cli/dev/programs/**', 'harness/servers/programs/**', 'test/servers/needs.ts', 'harness/servers/release.ts') }}
+          restore-keys: ${{ inputs.script }}-${{ inputs.arguments }}-
       # The levels install the packages themselves.
       - run: npm ci
         if: inputs.script == 'search'
       # Root installs the missing system packages, and builds the image.
-      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" npm run "$SCRIPT" -- ${ARGUMENTS:+"$ARGUMENTS"}
+      - run: |
+          read -ra arguments <<<"$ARGUMENTS"
+          sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" npm run "$SCRIPT" -- "${arguments[@]}"
         env:
           SCRIPT: ${{ inputs.script }}
           ARGUMENTS: ${{ inputs.arguments }}
-          HOLDFAST_MUTATIONS_SINCE: ${{ github.event.pull_request.base.sha || github.event.before }}
+          HOLDFAST_CI_SINCE: ${{ github.event.pull_request.base.sha || github.event.before }}
       - uses: actions/upload-artifact@v4
         if: ${{ !cancelled() }}
         with:
-          name: reports-${{ inputs.script }}
+          name: reports ${{ inputs.script }} ${{ inputs.arguments }}
           path: reports/
           overwrite: true
       # The cache is saved without root.

@@ -1,9 +1,9 @@
 /**
- * How long each test file and each check took, in durations.json. The longest files start first, and `npm run lint`
- * adds the times up for each level.
+ * How long each test file and each check took, in durations.json. The longest files start first, `.ci/run` plans
+ * with the times, and `npm run lint` checks its budget.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
-import { type Kind, type Level, LEVELS, type TestFile, workersOf } from './file-name.ts';
+import { type Kind, type TestFile, workersOf } from './file-name.ts';
 import { CHANGED_MUTATIONS_MINUTES, filesOfStage, type Stage, stageOf, STAGES } from './stages.ts';
 import type { StageResult } from './summary.ts';
 
@@ -44,19 +44,22 @@ export function withResults(
   );
 }
 
-/** One kind runs after the other. Its workers share its files, but can't share the longest one. */
 export function secondsOfStage(stage: Stage, all: readonly TestFile[], durations: Durations): number {
-  if (stage.isCheck) return durations[stage.name] ?? 0;
+  return stage.isCheck ? (durations[stage.name] ?? 0) : secondsOfFiles(filesOfStage(stage, all), durations);
+}
+
+/** One kind runs after the other. Its workers share its files, but can't share the longest one. */
+export function secondsOfFiles(files: readonly TestFile[], durations: Durations): number {
   const secondsOfKind = ([kind, files]: [Kind, TestFile[]]): number => {
     const times = files.map(({ path }) => durations[path] ?? QUICK_SECONDS);
     return Math.max(sum(times) / workersOf(kind), ...times);
   };
-  return sum([...Map.groupBy(filesOfStage(stage, all), ({ kind }) => kind)].map(secondsOfKind));
+  return sum([...Map.groupBy(files, ({ kind }) => kind)].map(secondsOfKind));
 }
 
-/** A level includes those before it, and the most that the mutations of a change may take. */
-export function secondsOfLevel(level: Level, all: readonly TestFile[], durations: Durations): number {
-  const stages = STAGES.filter((stage) => LEVELS.indexOf(stage.level) <= LEVELS.indexOf(level));
+/** This includes the most that the mutations of a change may take. */
+export function secondsOfFirstLevel(all: readonly TestFile[], durations: Durations): number {
+  const stages = STAGES.filter(({ level }) => level === 'ci');
   const times = stages.map((stage) => secondsOfStage(stage, all, durations));
   return (durations['install'] ?? 0) + sum(times) + 60 * CHANGED_MUTATIONS_MINUTES;
 }

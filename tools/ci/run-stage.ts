@@ -11,12 +11,15 @@ import { VITEST } from './test-files.ts';
 
 /** The reporter ends a file that hangs much sooner. These limits end whatever else hangs. */
 const STAGE_MS: Record<Level, number> = { ci: 60 * 60_000, full: 90 * 60_000, release: 240 * 60_000 };
+const RUN_VITEST = [process.execPath, VITEST, 'run'];
 const REPORTERS = ['--reporter=default', `--reporter=${join(ROOT, 'tools/ci/reporter.ts')}`];
 
 export interface Outcome {
   /** Why the stage failed. */
   readonly failure: string | undefined;
   readonly files: readonly FileResult[];
+  /** The paths of the files that belong to the change, but for which there was no time. */
+  readonly leftOut?: readonly string[];
 }
 
 /** @param isPart whether `files` are only some of the stage's files */
@@ -34,15 +37,29 @@ export async function runStage(stage: Stage, files: readonly TestFile[], isPart:
     const npm = stage.script === 'test' ? ['npm', 'test'] : ['npm', 'run', stage.script];
     return runTests([...npm, '--', ...(isPart ? paths : [])], paths, env, limitMs);
   }
-  return runTests([process.execPath, VITEST, 'run', ...paths], paths, env, limitMs);
+  return runTests([...RUN_VITEST, ...paths], paths, env, limitMs);
 }
 
-/** Runs a vitest command. Each of the `expected` files that has no result counts as one failure. */
+/** Runs files of the second level. After `seconds`, those that have not ended are stopped, and don't count. */
+export function runFiles(files: readonly TestFile[], seconds?: number): Promise<Outcome> {
+  const paths = files.map(({ path }) => path);
+  const command = [...RUN_VITEST, ...paths];
+  return seconds === undefined
+    ? runTests(command, paths, {}, STAGE_MS.full)
+    : runTests(command, paths, {}, Math.floor(seconds * 1_000), 'stop');
+}
+
+/**
+ * Runs a vitest command. Each of the `expected` files that has no result counts as one failure.
+ *
+ * @param atLimit with 'stop', only the files that have ended within the time limit count
+ */
 export async function runTests(
   command: readonly string[],
   expected: readonly string[],
   env: NodeJS.ProcessEnv,
   limitMs: number,
+  atLimit: 'fail' | 'stop' = 'fail',
 ): Promise<Outcome> {
   const folder = await temporaryFolder();
   try {
@@ -51,6 +68,8 @@ export async function runTests(
     const failure = await run([...command, ...REPORTERS], { ...env, HOLDFAST_TEST_REPORT: report }, limitMs);
     const lines = (await readFile(report, 'utf8')).split('\n').filter(Boolean);
     const files = lines.map((line) => JSON.parse(line) as FileResult);
+    if (atLimit === 'stop' && failure === overrun(limitMs))
+      return { failure: files.some(({ failed }) => failed > 0) ? 'a file failed' : undefined, files };
     const missing = expected.filter((path) => !files.some((file) => file.path === path));
     files.push(...missing.map(failedFile));
     if (missing.length > 0)
@@ -63,6 +82,8 @@ export async function runTests(
     await folder.remove();
   }
 }
+
+const overrun = (limitMs: number): string => `it did not end within ${limitMs / 1_000} s`;
 
 function failedFile(path: string): FileResult {
   return { path, ms: 0, passed: 0, failed: 1, skipped: 0 };
@@ -96,7 +117,7 @@ async function run(
     const [code, signal] = await once(child, 'exit', { signal: limit });
     return code === 0 ? undefined : `it ended with ${code ?? signal}`;
   } catch (error) {
-    return limit.aborted ? `it did not end within ${limitMs / 1_000} s` : (error as Error).message;
+    return limit.aborted ? overrun(limitMs) : (error as Error).message;
   } finally {
     process.off('exit', killGroup);
     killGroup();

@@ -1,12 +1,12 @@
 /**
- * The stages of CI, in the order in which they run. `.ci/run` runs the first level, `npm run ci:full` the first two,
- * and `npm run release` all three.
+ * The stages of CI, in the order in which they run. `.ci/run` runs the first level and the stages that follow the
+ * change, `npm run ci:full` the first two levels, and `npm run release` all three.
  *
  * A pause of a second or two ends a lease or gets a process evicted. So tests that depend on leases never share a
  * stage with compilers, JVMs or the simulation, and a file that has both runs alone.
  */
 import { baseOfChange } from './change.ts';
-import type { Kind, Level, TestFile } from './file-name.ts';
+import { type Kind, type Level, LEVELS, type TestFile } from './file-name.ts';
 
 export interface Stage {
   readonly name: string;
@@ -18,6 +18,8 @@ export interface Stage {
   readonly args?: readonly string[];
   /** The script is a check, so nothing in it counts as a test. */
   readonly isCheck?: true;
+  /** It runs the part of a later level that belongs to the change, so that level doesn't include it. */
+  readonly followsChange?: true;
   /** It runs the files of these kinds and of its level. */
   readonly kinds?: readonly Kind[];
   /** It runs these files of other stages again, in a different way. */
@@ -55,6 +57,14 @@ function etcdStage(version: string, level: Level, purpose: string, paths: RegExp
 
 const isConformance = ({ path }: TestFile): boolean => path.includes('/conformance.clients.');
 
+/** selection.ts chooses its files. It comes last in its level, because it takes the time that is left. */
+export const CHANGED_FILES: Stage = {
+  name: 'changed-files',
+  level: 'ci',
+  purpose: 'the files of the second level that belong to this change',
+  followsChange: true,
+};
+
 export const STAGES: readonly Stage[] = [
   { name: 'types', level: 'ci', purpose: 'the type check', script: 'typecheck', isCheck: true },
   {
@@ -85,11 +95,13 @@ export const STAGES: readonly Stage[] = [
     level: 'ci',
     purpose: 'deliberate bugs in the files of this change must be caught',
     script: 'test:mutations',
+    followsChange: true,
     env: () => ({
-      HOLDFAST_MUTATIONS_SINCE: process.env['HOLDFAST_MUTATIONS_SINCE'] || baseOfChange(),
+      HOLDFAST_MUTATIONS_SINCE: baseOfChange(),
       HOLDFAST_MUTATIONS_MINUTES: String(CHANGED_MUTATIONS_MINUTES),
     }),
   },
+  CHANGED_FILES,
   ...stagesOfKinds('full'),
   {
     name: 'node-front',
@@ -139,6 +151,11 @@ export const STAGES: readonly Stage[] = [
     isCheck: true,
   },
 ];
+
+export function stagesOfLevel(level: Level): Stage[] {
+  const stages = STAGES.filter((stage) => LEVELS.indexOf(stage.level) <= LEVELS.indexOf(level));
+  return stages.filter(({ followsChange }) => level === 'ci' || !followsChange);
+}
 
 export function stageOf({ kind, level }: TestFile): Stage | undefined {
   return STAGES.find((stage) => stage.level === level && stage.kinds?.includes(kind));

@@ -16,10 +16,11 @@ export function summaryOf(results: readonly StageResult[]): string {
   const files = results.flatMap(({ name, files }) => files.map((file) => ({ ...file, stage: name })));
   const slowest = files.toSorted((a, b) => b.ms - a.ms).slice(0, SLOWEST_FILES);
   const failed = files.filter((file) => file.failed > 0);
+  const leftOut = results.flatMap((result) => result.leftOut ?? []);
   const stageLine = (result: StageResult): string => {
     const counts = result.files.length > 0 ? totalsOf(result.files) : '';
     const failure = result.failure === undefined ? '' : `FAILED: ${result.failure}`;
-    return timed(result.ms, [result.name.padEnd(16), counts, failure].filter(Boolean).join('  ').trimEnd());
+    return timed(result.ms, [result.name.padEnd(17), counts, failure].filter(Boolean).join('  ').trimEnd());
   };
   const section = (title: string, lines: string[]) => (lines.length > 0 ? [`== ${title}`, ...lines] : []);
   const fileLine = ({ ms, path, stage }: (typeof files)[number]): string => timed(ms, `${path} (${stage})`);
@@ -31,6 +32,10 @@ export function summaryOf(results: readonly StageResult[]): string {
       failed.flatMap((file) => [fileLine(file), ...errorLines(file)]),
     ),
     ...section('stages', [...results.map(stageLine), timed(totalMs, 'total')]),
+    ...section(
+      `left out for lack of time: ${leftOut.length} files that belong to this change. This runs them`,
+      leftOut.length > 0 ? [['npm run ci:full -- --only', ...leftOut].join(' \\\n  ')] : [],
+    ),
     totalsOf(files),
   ].join('\n');
 }

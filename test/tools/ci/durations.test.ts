@@ -1,31 +1,31 @@
 import { expect, test } from 'vitest';
-import { secondsOfLevel, withResults } from '../../../tools/ci/durations.ts';
+import { secondsOfFirstLevel, withResults } from '../../../tools/ci/durations.ts';
 import { parseTestFile } from '../../../tools/ci/file-name.ts';
 
 const passed = (path: string, ms: number) => ({ path, ms, passed: 1, failed: 0, skipped: 0 });
-const secondsOf = (level: 'ci' | 'full', durations: Record<string, number>): number => {
+const secondsOf = (durations: Record<string, number>): number => {
   const paths = Object.keys(durations).filter((key) => key.endsWith('.ts'));
-  return secondsOfLevel(level, paths.map(parseTestFile), durations) - secondsOfLevel(level, [], {});
+  return secondsOfFirstLevel(paths.map(parseTestFile), durations) - secondsOfFirstLevel([], {});
 };
 
 test('three workers share the files of a stage, but not its longest one', () => {
   const files = Object.fromEntries([...'abcdef'].map((name) => [`${name}.leases.test.ts`, 10]));
-  expect(secondsOf('ci', files)).toBe(20);
-  expect(secondsOf('ci', { ...files, 'long.leases.test.ts': 100 })).toBe(100);
+  expect(secondsOf(files)).toBe(20);
+  expect(secondsOf({ ...files, 'long.leases.test.ts': 100 })).toBe(100);
 });
 
-test('a level adds up its checks, its serial files, the files that it repeats and the level before', () => {
+test('the first level adds up its checks, its serial files and the files that it repeats', () => {
   const durations = {
     install: 1,
     lint: 2,
     'a.serial.test.ts': 10,
     'b.serial.test.ts': 20,
     'c.front.process.test.ts': 100,
+    'repeated.front.test.ts': 4,
     'd.serial.full.test.ts': 1_000,
     'e.serial.release.test.ts': 10_000,
   };
-  expect(secondsOf('ci', durations)).toBe(133);
-  expect(secondsOf('full', durations)).toBe(1_233);
+  expect(secondsOf(durations)).toBe(141);
 });
 
 test('a run records only what has passed in its own stage, and drops the files that are gone', () => {

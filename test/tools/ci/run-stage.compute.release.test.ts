@@ -65,6 +65,21 @@ test('a stage ends at its time limit, which counts as a failure', async () => {
   expect(totalsOf(outcome)).toBe('0 passed, 1 failed, 0 skipped');
 });
 
+test.each([
+  [0, undefined],
+  [1, 'a file failed'],
+])(
+  'a run that is stopped at its limit counts the files that have ended, with %d failures',
+  async (failed, failure) => {
+    const ended = { path: 'a', ms: 1, passed: 1, failed, skipped: 0 };
+    const script = `echo '${JSON.stringify(ended)}' >>"$HOLDFAST_TEST_REPORT"; sleep 600`;
+    expect(await runTests(['sh', '-c', script], ['a', 'b'], {}, 5_000, 'stop')).toEqual({
+      failure,
+      files: [ended],
+    });
+  },
+);
+
 test('the summary has the ten slowest files and the time of each stage, and counts no check as a test', () => {
   const files = Array.from({ length: 12 }, (_, i) => ({
     path: `f${i}`,

@@ -2,11 +2,14 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
+import { parse } from 'yaml';
 import { filesOf } from '../../layout/tree.ts';
 import { ROOT } from '../../../harness/servers/holdfast.ts';
 import { NEEDS } from '../../servers/needs.ts';
 import { parseTestFile } from '../../../tools/ci/file-name.ts';
-import { filesOfStage, stageOf, STAGES } from '../../../tools/ci/stages.ts';
+import { filesOfStage, stageOf, STAGES, stagesOfLevel } from '../../../tools/ci/stages.ts';
+import { AREAS, REQUIRED_AREAS } from '../../../tools/ci/areas.ts';
+import { filesOfAreas } from '../../../tools/ci/selection.ts';
 import { listTestFiles } from '../../../tools/ci/test-files.ts';
 
 const listed = listTestFiles();
@@ -32,8 +35,34 @@ test('a file that needs more than Node names the kind compute, leases or serial'
 });
 
 test('every stage has work', () => {
-  const idle = STAGES.filter((stage) => !stage.script && filesOfStage(stage, listed).length === 0);
+  const idle = STAGES.filter(
+    (stage) => !stage.script && !stage.followsChange && filesOfStage(stage, listed).length === 0,
+  );
   expect(idle).toEqual([]);
+});
+
+test('some folder selects each file of the second level', () => {
+  const selected = filesOfAreas([...REQUIRED_AREAS, ...AREAS], listed);
+  const others = listed.filter((file) => file.level === 'full' && !selected.includes(file));
+  expect(
+    others.map(({ path }) => path),
+    'add them to tools/ci/areas.ts',
+  ).toEqual([]);
+});
+
+test('every folder and test in the table of areas exists', () => {
+  const areas = [...REQUIRED_AREAS, ...AREAS];
+  const files = filesOf();
+  const folders = areas.flatMap(([folders]) => folders);
+  expect(folders.filter((folder) => !files.some((path) => path.startsWith(folder)))).toEqual([]);
+  const tests = areas.flatMap(([, tests]) => tests);
+  expect(tests.filter((start) => filesOfAreas([[[], [start]]], listed).length === 0)).toEqual([]);
+});
+
+test('the nightly workflow has a job for each stage of a release', () => {
+  const { jobs } = parse(readFileSync(join(ROOT, '.github/workflows/full.yml'), 'utf8'));
+  const names = jobs.stage.strategy.matrix.stages.flatMap((stages) => stages.split(' '));
+  expect(names).toEqual(stagesOfLevel('release').map(({ name }) => name));
 });
 
 test('every row of the needed programs selects a file', () => {
