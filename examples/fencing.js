@@ -39,7 +39,7 @@ async function storage() {
 
 /** @param {string} name */
 async function worker(name) {
-  const holdfast = new Holdfast({ url: process.env.HOLDFAST_URL ?? 'http://127.0.0.1:7420' });
+  const holdfast = Holdfast.fromEnv({ url: process.env.HOLDFAST_URL || 'http://127.0.0.1:7420' });
   console.log(`${name} asks for the lock.`);
   const lock = await holdfast.acquire('document', { ttlMs: 3_000, waitMs: 60_000 });
   console.log(`${name} holds the lock, with fencing token ${lock.fencingToken}.`);

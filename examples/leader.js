@@ -16,7 +16,7 @@ await (replicaName ? replica(replicaName) : supervisor());
  * @param {string} name
  */
 async function replica(name) {
-  const holdfast = new Holdfast({ url: process.env.HOLDFAST_URL ?? 'http://127.0.0.1:7420' });
+  const holdfast = Holdfast.fromEnv({ url: process.env.HOLDFAST_URL || 'http://127.0.0.1:7420' });
   const stop = new AbortController();
   process.once('SIGTERM', () => stop.abort());
   console.log(`${name} campaigns.`);

@@ -5,7 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Holdfast } from 'holdfast/client';
 
-const holdfast = new Holdfast({ url: process.env.HOLDFAST_URL ?? 'http://127.0.0.1:7420' });
+const holdfast = Holdfast.fromEnv({ url: process.env.HOLDFAST_URL || 'http://127.0.0.1:7420' });
 const renderers = holdfast.semaphore('renderers', 3);
 
 /** @type {Set<number>} */

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log"
-	"os"
 	"time"
 
 	"holdfast.example/holdfast"
@@ -22,7 +21,7 @@ func must[T any](value T, err error) T {
 
 func Example() {
 	ctx := context.Background()
-	client := must(holdfast.New(os.Getenv("HOLDFAST_URL")))
+	client := must(holdfast.FromEnv())
 	defer client.Close()
 
 	lock := must(client.Acquire(ctx, "order-1", holdfast.TTL(10*time.Second), holdfast.Owner("billing")))
@@ -39,7 +38,7 @@ func Example() {
 
 func ExampleClient_AcquireAll() {
 	ctx := context.Background()
-	client := must(holdfast.New(os.Getenv("HOLDFAST_URL")))
+	client := must(holdfast.FromEnv())
 	defer client.Close()
 
 	group := must(client.AcquireAll(ctx, []string{"account-2", "account-1"}, holdfast.Wait(5*time.Second)))
@@ -54,7 +53,7 @@ func ExampleClient_AcquireAll() {
 
 func ExampleClient_Watch() {
 	ctx := context.Background()
-	client := must(holdfast.New(os.Getenv("HOLDFAST_URL")))
+	client := must(holdfast.FromEnv())
 	defer client.Close()
 
 	leadership := must(client.Elect(ctx, "scheduler"))
@@ -70,7 +69,7 @@ func ExampleClient_Watch() {
 
 func ExampleLock_Detach() {
 	ctx := context.Background()
-	client := must(holdfast.New(os.Getenv("HOLDFAST_URL")))
+	client := must(holdfast.FromEnv())
 	defer client.Close()
 
 	first := must(client.Acquire(ctx, "export"))

@@ -52,6 +52,9 @@ func startServer() (stop func(), err error) {
 	for lines := bufio.NewScanner(output); lines.Scan(); {
 		if match := listening.FindStringSubmatch(lines.Text()); match != nil {
 			go io.Copy(io.Discard, output)
+			for _, name := range []string{"HOLDFAST_API_KEY", "HOLDFAST_CA", "HOLDFAST_CLUSTER_ID"} {
+				os.Unsetenv(name)
+			}
 			return stop, os.Setenv("HOLDFAST_URL", match[1])
 		}
 	}

@@ -4,7 +4,7 @@ import { Holdfast } from 'holdfast-client';
 import cron from 'node-cron';
 import { sendReport } from './report.js';
 
-const holdfast = new Holdfast({ url: process.env.HOLDFAST_URL, apiKey: process.env.HOLDFAST_API_KEY });
+const holdfast = Holdfast.fromEnv();
 const task = cron.schedule(
   '0 * * * *',
   ({ date }) => holdfast.once('report', date.toISOString(), {}, (lock) => sendReport(date, lock.signal)),

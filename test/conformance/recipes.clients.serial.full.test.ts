@@ -48,7 +48,7 @@ async function typescript(): Promise<string[]> {
     other.signal.onabort = () => setTimeout(() => (console.log('work stopped'), other.release()), 300);\n`;
   const program = (await recipeOf('recipes'))
     .replace('holdfast-client', pathToFileURL(join(ROOT, 'dist/client/index.js')).href)
-    .replace("'http://127.0.0.1:7420'", 'process.argv[2]')
+    .replace('process.env.HOLDFAST_URL', 'process.argv[2]')
     .replace(/^try /m, `${otherWork}$&`);
   await writeFile(join(folder, 'package.json'), '{"type":"module"}');
   await writeFile(join(folder, 'lead.js'), lead);
