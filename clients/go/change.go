@@ -70,7 +70,7 @@ func (l *Lock) sendChange() {
 	if l.deadline.Before(c.giveUpAt) {
 		c.giveUpAt = l.deadline
 	}
-	c.done = l.changed
+	c.done, c.staysOpen = l.changed, l.continueWith
 	l.client.conn.submit(&c.call, 0)
 }
 

@@ -25,6 +25,10 @@ type call struct {
 	isPipelined bool   // it is not retried if it is throttled, because its group slows down instead
 	isEarly     bool   // a release that asks for an interim response, until it has had one
 
+	// staysOpen is called after done if that got the success of a renewal's older copy. The newest copy may
+	// still find the claim gone, and makes the service send the claim's events to the new link.
+	staysOpen func(*call) bool
+
 	// A parked call times out and closes like any other, but is not sent. At resendAt, wake is called instead.
 	isParked bool
 	wake     func()

@@ -206,10 +206,26 @@ func (l *Lock) renewsItself(now time.Time) bool {
 
 // renewItself does nothing while an automatic renewal is open, whose end schedules the next.
 func (l *Lock) renewItself(now time.Time) {
-	if l.timeToKeep(now) > 0 && l.renewal == nil && l.renewsItself(now) {
-		l.renewal = &call{request: l.renewRequest(), giveUpAt: l.deadline, isFinal: true, done: l.renewedItself}
-		l.client.conn.submit(l.renewal, 0)
+	if k := new(call); l.makeAutomatic(k, now) {
+		l.client.conn.submit(k, 0)
 	}
+}
+
+// continueWith takes over a renewal whose older copy has succeeded.
+func (l *Lock) continueWith(k *call) bool {
+	return l.makeAutomatic(k, time.Now())
+}
+
+// makeAutomatic makes the call the automatic renewal, unless the lock has one or needs none.
+func (l *Lock) makeAutomatic(k *call, now time.Time) bool {
+	if l.timeToKeep(now) == 0 || l.renewal != nil || !l.renewsItself(now) {
+		return false
+	}
+	id := k.ID
+	k.request, k.giveUpAt, k.isFinal = l.renewRequest(), l.deadline, true
+	k.ID, k.done, k.staysOpen = id, l.renewedItself, l.continueWith
+	l.renewal = k
+	return true
 }
 
 func (l *Lock) forgetRenewal() {

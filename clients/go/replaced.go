@@ -44,8 +44,19 @@ func (c *connection) receivedLate(replaced *link, m *message) {
 	if !isRenewal {
 		c.listener.lateEvent(m)
 	} else if m.Status == 200 && c.open[r.call.ID] != nil && !c.cluster.isReplaced(replaced.clusterReport) {
-		r.call.sentAt = r.sentAt
-		c.renewed(r.call, time.Now())
-		c.finish(r.call, m, nil)
+		c.renewedLate(r, m)
+	}
+}
+
+func (c *connection) renewedLate(r lateRenewal, m *message) {
+	k, lastSentAt := r.call, r.call.sentAt
+	k.sentAt = r.sentAt
+	c.renewed(k, time.Now())
+	c.finish(k, m, nil)
+	if k.staysOpen != nil && k.staysOpen(k) {
+		k.sentAt, k.firstSentAt = lastSentAt, lastSentAt
+		c.open[k.ID] = k
+		c.agenda.add(k)
+		c.agenda.update(k)
 	}
 }

@@ -109,9 +109,11 @@ func (c *Client) stopWatch(w *watch) {
 	}
 }
 
-// lateEvent passes on the changes that a new link may miss before it has the watch.
+// lateEvent passes on losses, and the changes that a new link may miss before it has the watch.
 func (c *Client) lateEvent(m *message) {
-	if s := c.subscriptions[m.Name]; s != nil && m.Event == "changed" && s.isUnconfirmed() {
+	if m.Event == "lost" {
+		c.event(m)
+	} else if s := c.subscriptions[m.Name]; s != nil && m.Event == "changed" && s.isUnconfirmed() {
 		s.received(m, nil)
 	}
 }

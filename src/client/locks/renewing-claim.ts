@@ -158,7 +158,7 @@ export class RenewingClaim extends Claim {
       pendingTtls.settle(call, response?.status);
       if (call === this.#automatic) this.#automatic = undefined;
       if (error) this.#renewalFailed(error);
-      else if (call.serial > this.#ttlSetBy && !this.isOver) this.renewed(response!, call);
+      else if (call.serial >= this.#ttlSetBy && !this.isOver) this.renewed(response!, call);
       if (call === this.#latest) this.#latest = undefined;
       done?.(error);
     };
@@ -167,12 +167,22 @@ export class RenewingClaim extends Claim {
     if (metadata) call.params = { ...PLAIN_PARAMS, metadata };
     call.responded = (response) => ended(response.code ? errorOf(response, this.name) : undefined, response);
     call.failed = ended;
+    call.staysOpen = () => this.#continueWith(call);
     if (ttlMs > 0) {
       (this.#ttlChanges ??= new Set()).add(call);
       pendingTtls.add(this.token, ttlMs);
     }
     connection.submit(call);
     return call;
+  }
+
+  /** Makes a renewal that has succeeded the automatic one. Its retries must not undo a later renewal by hand. */
+  #continueWith(call: Call): boolean {
+    if (this.isOver || this.#automatic || !this.renewsItself || call.serial < this.#ttlSetBy) return false;
+    Object.assign(call, { ttlMs: 0, params: PLAIN_PARAMS, isAutomatic: true, giveUpAt: this.deadline });
+    this.#automatic = call;
+    this.#latest ??= call;
+    return true;
   }
 
   /** If the claim may still be valid, the renewal is retried until the deadline. */

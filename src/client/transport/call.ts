@@ -61,7 +61,7 @@ export class Call {
   readonly name: string;
   /** The lock token, or the id of the session. */
   token: string;
-  /** When the call times out, on the client's clock. Only an early release gets more time, when it returns. */
+  /** When the call times out, on the client's clock. An early release and `staysOpen` may give it more time. */
   giveUpAt: number;
   params: Params = PLAIN_PARAMS;
   /** 0 selects the service's default, or the current TTL of the claim. */
@@ -107,6 +107,14 @@ export class Call {
 
   /** Called with the final response, and with events before it. `response` is valid only during the call. */
   responded(_response: OpResponse): void {}
+
+  /**
+   * Called after `responded` if that was the success of a renewal's older copy. Returns whether the call stays open,
+   * because its newest copy may find the claim gone, and makes the service send the claim's events to the new link.
+   */
+  staysOpen(): boolean {
+    return false;
+  }
 
   /** Called when a wait has probably been queued, on a link that does not report it. */
   presumedQueued(): void {}

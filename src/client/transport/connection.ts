@@ -392,12 +392,15 @@ export class Connection {
     const call = this.#open.get(id);
     if (call === undefined) return;
     if (response.status === CHANGED && isUnconfirmed(call)) return call.responded(response);
-    const sentAt = this.#replaced.sentAt(link, call);
-    if (sentAt === undefined || response.status !== 200 || this.cluster.isReplaced(link)) return;
-    this.forget(call);
+    if (response.status !== 200 || this.cluster.isReplaced(link)) return;
+    const sentAt = this.#replaced.succeeded(link, call);
+    if (sentAt === undefined) return;
+    const lastSentAt = call.sentAt;
     call.sentAt = sentAt;
     this.#delays.renewed(call, response.receivedAt);
     call.responded(response);
+    if (call.staysOpen()) call.firstSentAt = call.sentAt = lastSentAt;
+    else this.forget(call);
   }
 
   /** If the release takes too long, the call times out. */

@@ -1,6 +1,7 @@
 /**
  * The earlier links of a connection. The last one stays open until its successor has queued its waits. Any stays open
- * while it owes the response to a renewal, because on a slow service the oldest copy succeeds first.
+ * while a renewal that it has sent is open: on a slow service the oldest copy succeeds first, and its link then gets
+ * the claim's events until a newer copy arrives.
  */
 import { LATE_RENEWAL_MS, OVERLAP_MS } from '../limits.ts';
 import type { Timer } from '../timers.ts';
@@ -12,7 +13,7 @@ import type { Link } from './link.ts';
 
 interface Replaced {
   /** When it sent the renewals that had no response yet. */
-  readonly sentAt: ReadonlyMap<Call, number>;
+  readonly sentAt: Map<Call, number>;
   readonly giveUpAt: number;
   timer?: Timer;
 }
@@ -47,8 +48,13 @@ export class ReplacedLinks {
   }
 
   /** If the call is a renewal whose response the link owes, returns when the link sent it. */
-  sentAt(link: Link, call: Call): number | undefined {
-    return this.#links.get(link)?.sentAt.get(call);
+  succeeded(link: Link, call: Call): number | undefined {
+    for (const [one, { sentAt }] of this.#links) {
+      if (one === link) return sentAt.get(call);
+      // The success of a still older copy would put the deadline back.
+      sentAt.delete(call);
+    }
+    return undefined;
   }
 
   closeAll(): void {

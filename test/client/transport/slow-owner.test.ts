@@ -1,6 +1,7 @@
 /** A service whose responses are late, but in time for the locks. */
 import { expect, test } from 'vitest';
 import type { Lock } from '../../../src/client/index.ts';
+import { settled } from '../model-world.ts';
 import { Stage } from '../stage.ts';
 
 test.each([
@@ -37,4 +38,16 @@ test('the client leaves a server that gets stuck after the service has been slow
   stage.server.accepts = () => !(stage.server.fault = undefined);
   await stage.pass(10_000);
   expect([stage.server.fault, lock.signal.aborted]).toEqual([undefined, false]);
+});
+
+test('a lock goes on renewing itself after both copies of a renewal by hand have succeeded', async () => {
+  const stage = new Stage({ timeoutMs: 30_000 });
+  const lock = await stage.acquire(30_000);
+  // The client changes links after 6 s. The first copy succeeds at 9 s, and the second at 15 s.
+  stage.service.delayMs = 9_000;
+  await settled(stage.world, lock.renew({ ttlMs: 30_000 }));
+  await stage.pass(7_000);
+  stage.service.delayMs = 0;
+  await stage.pass(60_000);
+  expect(lock.signal.aborted).toBe(false);
 });

@@ -3,9 +3,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'vitest';
 import { DELAY_MS, OVERLAP_MS } from '../../../src/client/limits.ts';
 import { until } from '../../../harness/patience.ts';
-import type { Client } from '../driver.ts';
+import type { Client, Held } from '../driver.ts';
 import { EVENTUALLY, scenario, type Scene, stage, untilQueued, WAIT } from '../stage.ts';
-import { Tap } from '../tap.ts';
+import { Tap, type TappedRequest } from '../tap.ts';
 
 /** With one tap, the client is behind a balancer: each connection may lead to another process. */
 async function behindTaps({ driver, onTestFinished }: Scene, count = 1): Promise<[Client, ...Tap[]]> {
@@ -130,4 +130,72 @@ scenario('a renewal that succeeds on a link that the client has left still count
   const leftMsMax = ttlMs - (performance.now() - sentBy);
   expect(await lock.remainingMs()).toBeLessThan(leftMsMax);
   await until(() => tap.openLinks === 1, EVENTUALLY);
+});
+
+/** So long that only a move or the scenario causes a renewal. */
+const LONG_TTL_MS = 3_600_000;
+
+/**
+ * A renewal is sent on two links, and the copy on the old one succeeds. Returns a function that delivers the other.
+ * The renewal is automatic, because each new link causes one, unless `renew` makes it.
+ */
+async function succeedOnOldLink(tap: Tap, held: Held, renew?: () => Promise<void>): Promise<() => void> {
+  const delayRenewals = async (cause: () => unknown): Promise<() => void> => {
+    const isRenewal = ({ op }: TappedRequest): boolean => op === 'renew' || op === 'session.keepalive';
+    const deliver = tap.delay(isRenewal);
+    tap.requests.length = 0;
+    await cause();
+    await until(() => tap.requests.some(isRenewal), EVENTUALLY);
+    return deliver;
+  };
+  const move = (links = tap.used.length): Promise<void> => askUntil(tap, () => tap.used.length > links);
+  const deadline = (await held.remainingMs()) + performance.now();
+  await sleep(DELAY_MS);
+  tap.process = { load: 0, region: 'eu' };
+  let renewing: Promise<void> | undefined;
+  const deliverOlder = await delayRenewals(renew ? () => void (renewing = renew()) : move);
+  const deliverNewer = await delayRenewals(move);
+  deliverOlder();
+  await renewing;
+  await until(
+    async () => performance.now() + (await held.remainingMs()) > deadline + DELAY_MS / 2,
+    EVENTUALLY,
+  );
+  return deliverNewer;
+}
+
+scenario('a forced release counts on a link that the client has left', async (scene) => {
+  const [client, tap] = await behindTaps(scene);
+  const lock = await client.acquire(scene.name, { ttlMs: LONG_TTL_MS });
+  await succeedOnOldLink(tap, lock);
+  await scene.witness.forceRelease(scene.name, { reason: 'stuck' });
+  expect(await lock.lost()).toBe('forced');
+});
+
+for (const kind of ['an automatic renewal', 'a renewal by hand', 'a keep-alive'])
+  scenario(`the newer copy of ${kind} reports a loss after the older one has succeeded`, async (scene) => {
+    const [client, tap] = await behindTaps(scene);
+    const session = kind === 'a keep-alive' ? await client.session(LONG_TTL_MS) : undefined;
+    const lock = await (session?.acquire(scene.name) ?? client.acquire(scene.name, { ttlMs: LONG_TTL_MS }));
+    const renew = kind === 'a renewal by hand' ? () => lock.renew() : undefined;
+    const deliverNewer = await succeedOnOldLink(tap, session ?? lock, renew);
+    // The event `lost` goes to an old link.
+    await until(() => tap.openLinks === 1, EVENTUALLY);
+    await scene.witness.forceRelease(scene.name, { reason: 'stuck' });
+    deliverNewer();
+    expect(await lock.lost()).toMatch(/not_held|forced/);
+  });
+
+scenario('a renewal by hand that has returned is sent again without its TTL', async (scene) => {
+  const { witness, name } = scene;
+  const [client, tap] = await behindTaps(scene);
+  const lock = await client.acquire(name, { ttlMs: LONG_TTL_MS });
+  await succeedOnOldLink(tap, lock, () => lock.renew({ ttlMs: 2 * LONG_TTL_MS }));
+  tap.requests.length = 0;
+  tap.breakLinks();
+  await until(() => tap.requests.some(({ op }) => op === 'renew'), EVENTUALLY);
+  await client.get(name);
+  expect(tap.requests.filter(({ ttlMs }) => ttlMs)).toEqual([]);
+  await witness.forceRelease(name, { reason: 'stuck' });
+  expect(await lock.lost()).toBe('forced');
 });

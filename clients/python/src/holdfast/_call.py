@@ -43,6 +43,9 @@ class Call(Pending[Outcome]):
     rejection: HoldfastError | None = None
     # For a renewal: whether a caller has asked for it.
     is_explicit = False
+    # For a renewal: called after `done` if that got the success of an older copy. The newest copy may still
+    # find the claim gone, and makes the service send the claim's events to the new link.
+    stays_open: Callable[[Call], bool] | None = None
     # Whether it records that work is done, or renews a running firing. A closing client still sends it.
     is_final = False
     # For a release: whether it asks for an interim response. It does so until it has had one.

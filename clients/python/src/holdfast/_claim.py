@@ -434,7 +434,7 @@ class Claim:
         self._renew_at = min(self._renew_at, moment + ttl_ms / 1000 / 3)
         give_up_at = min(now() + self._time_left(), give_up_at)
         call = self._own_renewal = Call(self._request("renew") | change, give_up_at)
-        call.is_explicit, call.is_final = True, self.is_firing
+        call.is_explicit, call.is_final, call.stays_open = True, self.is_firing, self._continue_with
         self.schedule()
         outcome: Outcome
         try:
@@ -462,9 +462,30 @@ class Claim:
 
     def _renew(self, give_up_at: float) -> None:
         # It has no TTL, so a late copy can't shorten the claim.
-        call = self._renewal = Call(self._request("renew"), give_up_at)
-        call.done = lambda outcome: self._renewed(call, outcome)
+        call = Call(self._request("renew"), give_up_at)
+        self._make_automatic(call)
         self._connection.submit(call)
+
+    def _continue_with(self, call: Call) -> bool:
+        """Takes over a renewal whose older copy has succeeded, unless the claim has one or needs none."""
+        moment, left = now(), self._time_to_keep()
+        if (
+            left == 0
+            or self._renewal is not None
+            or moment >= self._renew_until
+            or not self.keeper.holds(self)
+        ):
+            return False
+        call.request, call.give_up_at = self._request("renew"), moment + left
+        call.is_explicit = call.is_final = False
+        self._make_automatic(call)
+        self.schedule()
+        return True
+
+    def _make_automatic(self, call: Call) -> None:
+        call.done = lambda outcome: self._renewed(call, outcome)
+        call.stays_open = self._continue_with
+        self._renewal = call
 
     def _renewed(self, call: Call, outcome: Outcome) -> None:
         # A response after the deadline does not revive the claim.

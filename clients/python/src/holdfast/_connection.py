@@ -252,11 +252,23 @@ class Connection:
 
     def _received_late(self, link: Link, message: Message) -> None:
         renewals = None if self.cluster.is_replaced(link) else self._replaced.get(link)
-        if renewals is not None and (call := renewals.succeeded(message)):
-            self._delays.renewed(call, now())
-            self.finish(call, message)
+        if renewals is not None and (older_copy := renewals.succeeded(message)):
+            self._renewed_late(*older_copy, message)
         else:
             self._listener.late_event(message)
+
+    def _renewed_late(self, call: Call, sent_at: float, wall_offset: float, success: Message) -> None:
+        last_copy = call.sent_at, call.wall_offset
+        call.sent_at, call.wall_offset = sent_at, wall_offset
+        self._delays.renewed(call, now())
+        call.resolve(success)
+        if call.stays_open is not None and call.stays_open(call):
+            call.sent_at, call.wall_offset = last_copy
+            call.first_sent_at = call.sent_at
+            # It has a later timeout now.
+            self._calls.resend_at(call, call.resend_at)
+        else:
+            self.forget(call)
 
     def _may_move(self) -> bool:
         return not self.is_closing and not any(call.may_have_forced() for call in self._open.values())

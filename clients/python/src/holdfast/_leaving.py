@@ -32,14 +32,10 @@ class LateRenewals:
     def are_awaited(self) -> bool:
         return now() < self._give_up_at and any(call.id in self._open for call, _, _ in self._copies.values())
 
-    def succeeded(self, message: Message) -> Call | None:
-        """Returns the open renewal whose success this is, with the times of that link's copy."""
-        copy = self._copies.pop(message.get("id", 0), None)
-        if copy is None or copy[0].id not in self._open or message.get("status") != 200:
-            return None
-        call, sent_at, wall_offset = copy
-        call.sent_at, call.wall_offset = sent_at, wall_offset
-        return call
+    def succeeded(self, message: Message) -> tuple[Call, float, float] | None:
+        """Returns the open renewal whose success this is, and that copy's `sent_at` and `wall_offset`."""
+        copy = self._copies.get(message.get("id", 0))
+        return copy if copy and copy[0].id in self._open and message.get("status") == 200 else None
 
 
 class Delays:

@@ -4,6 +4,7 @@ import dev.holdfast.internal.EventLoop;
 import dev.holdfast.internal.Limits;
 import java.util.LinkedHashMap;
 import java.util.Map;
+import java.util.function.Predicate;
 
 /** One request with its retries. Once it is submitted, it belongs to the event loop. */
 final class Call {
@@ -19,7 +20,7 @@ final class Call {
   /** Empty for a session. */
   final String name;
 
-  /** Only an early release changes it, at its interim response. */
+  /** It moves at the interim response of an early release, and in {@link #staysOpen}. */
   long giveUpAt;
 
   /** The lock token or session id, or empty. */
@@ -30,6 +31,12 @@ final class Call {
 
   /** Runs whenever the service has queued the wait, or has put the watch in place. */
   Runnable accepted = () -> {};
+
+  /**
+   * Runs after the handler if that got the success of a renewal's older copy. The newest copy may
+   * still find the claim gone, and makes the service send the claim's events to the new link.
+   */
+  Predicate<Call> staysOpen = _ -> false;
 
   /** Whether the call is open, so that it can time out or fail, but must not be sent yet. */
   boolean isHeldBack;

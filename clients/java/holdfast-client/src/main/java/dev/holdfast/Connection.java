@@ -39,7 +39,7 @@ final class Connection implements Dialer.Listener {
     /** Gets the messages that belong to no call. */
     void event(Message event);
 
-    /** Gets the messages of a replaced link. */
+    /** Gets the messages of a replaced link, except losses. */
     void lateEvent(Message event);
 
     /** Returns the time until the first held lock ends, or {@link Limits#FOREVER_MS}. */
@@ -469,12 +469,30 @@ final class Connection implements Dialer.Listener {
 
   private void receivedLate(Link from, Message message) {
     LateRenewals renewals = dialer.cluster.isReplaced(from.cluster) ? null : replaced.get(from);
-    Call renewal = renewals == null ? null : renewals.succeeded(message);
-    if (renewal == null) {
-      listener.lateEvent(message);
+    LateRenewals.Copy older = renewals == null ? null : renewals.succeeded(message);
+    if (older != null) {
+      renewedLate(from, older.call(), older.sentAt(), message);
+    } else if (message.string("event").equals("lost")) {
+      listener.event(message);
     } else {
-      leaving.responded(from, renewal, "");
-      finish(renewal, message, null);
+      listener.lateEvent(message);
+    }
+  }
+
+  private void renewedLate(Link from, Call renewal, Moment sentAt, Message success) {
+    Moment lastSentAt = renewal.sentAt;
+    long resendAt = renewal.resendAt;
+    renewal.sentAt = sentAt;
+    leaving.responded(from, renewal, "");
+    finish(renewal, success, null);
+    if (renewal.staysOpen.test(renewal)) {
+      renewal.sentAt = lastSentAt;
+      renewal.firstSentAt = lastSentAt.monotonicMs();
+      open.add(renewal);
+      open.resendAt(renewal, resendAt);
+      if (renewal.isInFlight) {
+        leaving.sent(renewal);
+      }
     }
   }
 

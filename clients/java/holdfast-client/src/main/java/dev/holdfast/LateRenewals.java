@@ -10,7 +10,7 @@ import java.util.Map;
  * first. It runs on the event loop.
  */
 final class LateRenewals {
-  private record Copy(Call call, Moment sentAt) {}
+  record Copy(Call call, Moment sentAt) {}
 
   private final OpenCalls open;
   private final Map<Long, Copy> copies = new HashMap<>();
@@ -30,14 +30,10 @@ final class LateRenewals {
     return EventLoop.now() < giveUpAt && copies.values().stream().anyMatch(this::isOpen);
   }
 
-  /** Returns the open renewal whose success this is, with the time of that link's copy, or null. */
-  Call succeeded(Message message) {
-    Copy copy = copies.remove(message.number("id"));
-    if (copy == null || !isOpen(copy) || message.status() != 200) {
-      return null;
-    }
-    copy.call.sentAt = copy.sentAt;
-    return copy.call;
+  /** Returns the copy of an open renewal whose success this is, or null. */
+  Copy succeeded(Message message) {
+    Copy copy = copies.get(message.number("id"));
+    return copy != null && isOpen(copy) && message.status() == 200 ? copy : null;
   }
 
   private boolean isOpen(Copy copy) {

@@ -121,12 +121,27 @@ final class Renewals {
 
   /** Does nothing while an automatic renewal is open, whose end schedules the next. */
   private void renew() {
-    if (automatic == null && until.msLeft() > 0 && claim.deadline().msLeft() > 0) {
-      Call call = claim.grant.renewal(claim.deadline().msLeft());
-      call.handler = (response, error) -> renewed(call, response, error);
-      automatic = call;
+    Call call = claim.grant.renewal(0);
+    if (makeAutomatic(call)) {
       connection.submit(call);
     }
+  }
+
+  /**
+   * Makes the call the automatic renewal, unless the claim has one or needs none. The call is new,
+   * or its older copy has succeeded.
+   */
+  private boolean makeAutomatic(Call call) {
+    long leftMs = claim.deadline().msLeft();
+    if (isStopped || automatic != null || until.msLeft() <= 0 || leftMs <= 0) {
+      return false;
+    }
+    call.fields = Map.of();
+    call.giveUpAt = EventLoop.now() + leftMs;
+    call.handler = (response, error) -> renewed(call, response, error);
+    call.staysOpen = this::makeAutomatic;
+    automatic = call;
+    return true;
   }
 
   private void renewed(Call call, Message response, HoldfastException error) {
@@ -163,6 +178,7 @@ final class Renewals {
     Call call = claim.grant.renewal(timeoutMs);
     call.fields = first.fields();
     call.handler = (response, error) -> changed(call, response, error);
+    call.staysOpen = this::makeAutomatic;
     change = call;
     connection.submit(call);
   }
