@@ -68,6 +68,28 @@ describe('a release that has returned', () => {
     expect(stage.service.holderOf('lock')).toBeUndefined();
   });
 
+  test('warns once, before the process may exit', async () => {
+    const stage = await released();
+    while (!stage.machine.wouldExit) await stage.pass(100);
+    const warnings = [expect.stringMatching(/"lock".*not confirmed/)];
+    expect(stage.machine.warnings).toEqual(warnings);
+    stage.server.kill();
+    await stage.pass(3 * TIMEOUT_MS);
+    expect(stage.machine.warnings).toEqual(warnings);
+  });
+
+  test.each([IDLE_MS / 2, 2 * IDLE_MS])(
+    'does not warn only because of a freeze of %i ms',
+    async (frozenMs) => {
+      const stage = await released();
+      stage.machine.sleep(frozenMs);
+      await stage.pass(frozenMs + MOMENT_MS);
+      stage.server.commitEarlyReleases();
+      await stage.pass(TIMEOUT_MS);
+      expect(stage.machine.warnings).toEqual([]);
+    },
+  );
+
   test('warns if it is rejected for good', async () => {
     const stage = await released();
     stage.server.loseEarlyReleases('forbidden');

@@ -69,6 +69,67 @@ def test_a_child_does_not_keep_the_parents_socket_open(service: Service) -> None
         os.kill(child, signal.SIGKILL)
 
 
+def start_child(service: Service, folder: Path, method: str, run: str) -> subprocess.Popen[str]:
+    """The child's `work` takes and releases a lock. The package is imported before any fork."""
+    service.early_release, service.manual = True, {"release"}
+    (folder / "tasks.py").write_text("def work(client):\n    client.acquire('a').release()\n")
+    code = f"""
+        sys.path.insert(0, {str(folder)!r})
+        import multiprocessing
+        from concurrent.futures import ProcessPoolExecutor
+        from tasks import work
+        context = multiprocessing.get_context({method!r})
+        context.set_forkserver_preload(["holdfast"])
+        {run}
+    """
+    return start(service, code)
+
+
+@pytest.mark.parametrize("method", ["fork", "forkserver", "spawn"])
+@pytest.mark.parametrize(
+    "run",
+    [
+        "context.Process(target=work, args=[client]).start()",
+        "with ProcessPoolExecutor(1, context) as pool: pool.submit(work, client).result()",
+    ],
+    ids=["process", "executor"],
+)
+def test_a_child_waits_for_its_early_release(service: Service, tmp_path: Path, method: str, run: str) -> None:
+    program = start_child(service, tmp_path, method, run)
+    release = service.next("release")
+    assert release["early"]
+    release.push(event="released", id=release["id"])
+    with pytest.raises(subprocess.TimeoutExpired):
+        program.wait(1)
+    release.reject(504, "outcome_unknown")
+    service.next("release").respond(204)
+    assert output_of(program) == ""
+
+
+def test_the_worker_of_a_pool_does_not_release_early(service: Service, tmp_path: Path) -> None:
+    program = start_child(
+        service, tmp_path, "fork", "with context.Pool(1) as pool: pool.apply(work, [client])"
+    )
+    release = service.next("release")
+    release.respond(204)
+    assert output_of(program) == ""
+    assert "early" not in release
+
+
+def test_a_forked_child_logs_its_unconfirmed_release_once(service: Service) -> None:
+    service.early_release, service.manual = True, {"release"}
+    code = """
+        if os.fork() == 0:
+            holdfast.Holdfast(url, timeout=5).acquire("a").release()
+        else:
+            os.wait()
+    """
+    program = start(service, code)
+    release = service.next("release")
+    release.push(event="released", id=release["id"])
+    assert output_of(program).count("'a' may stay held") == 1
+
+
 def test_nothing_keeps_the_interpreter_from_exiting(service: Service) -> None:
     code = """
         def holding():

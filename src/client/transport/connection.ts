@@ -593,6 +593,8 @@ export class Connection {
     // First, so that the ticks go on in a program that survives an exception of this one.
     this.#tickLater();
     const now = this.#host.now();
+    // After a pause of this process, the response to a background call may only be unread.
+    if (now - this.#activeAt > LINGER_MS) this.#restAt = Math.max(this.#restAt, now + LINGER_MS);
     this.#hangUpIfStale(now);
     this.#leaveIfReplaced();
     // Calls that time out now count too: their callers may retry, so a slow connect should continue.
@@ -679,6 +681,11 @@ export class Connection {
    * connections of the process wake at the same times, or they could take turns at keeping it alive.
    */
   #rest(): void {
+    for (const call of this.#early.takeUnreported())
+      this.#host.warn?.(
+        `The release of ${quote(call.name)} is not confirmed yet, so the lock may stay held until its TTL or ` +
+          `session ends if the process exits: ${this.timeoutOf(call).message}`,
+      );
     this.#hangUp();
     this.#unsent = [];
     this.#state = { name: 'resting' };

@@ -8,7 +8,7 @@ import { pause } from '../../../harness/servers/holdfast.ts';
 import { Processes } from '../../../harness/servers/processes.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
 import { type Client, Driver } from '../driver.ts';
-import { EVENTUALLY, namesBelow, open, scenario, stage, tapped, untilFree } from '../stage.ts';
+import { EVENTUALLY, namesBelow, open, scenario, type Scene, stage, tapped, untilFree } from '../stage.ts';
 import type { Tap, TappedRequest } from '../tap.ts';
 
 /** The longest TTL with which the server releases early. */
@@ -16,6 +16,8 @@ const SHORT = { ttlMs: 60_000 };
 const EARLY_RELEASES_MAX = 1_024;
 /** Longer than a close or an exit waits for other releases. */
 const FAILOVER_MS = 1_000;
+/** Go runs no code when `main` returns. */
+const WAIT_AT_EXIT = ['TypeScript', 'Python', 'Python with asyncio', 'Java'] as const;
 
 const sent = (tap: Tap, op: string): TappedRequest[] => tap.requests.filter((one) => one.op === op);
 const marks = (tap: Tap): boolean[] => sent(tap, 'release').map(({ early }) => early === true);
@@ -117,7 +119,38 @@ scenario(
     expect((await scene.witness.get(scene.name)).held).toBe(false);
   },
   false,
-  ['TypeScript', 'Python', 'Python with asyncio', 'Java'],
+  WAIT_AT_EXIT,
+);
+
+/** Returns the log of a program that exits after a release that is never confirmed. */
+async function logOf(scene: Scene, { closes }: { closes: boolean }): Promise<string> {
+  const { tap } = await tapped(scene);
+  const driver = new Driver(scene.driver.language, stage.caFile);
+  scene.onTestFinished(() => driver.stop());
+  // A new process loads its code in the first calls, which must not count against the short timeout.
+  const patient = await driver.client({ urls: [tap.url] });
+  await (await patient.acquire(scene.name, SHORT)).release();
+  await patient.close();
+  const client = await driver.client({ urls: [tap.url], timeoutMs: 5_000 });
+  await releaseInVain(tap, client, scene.name);
+  if (closes) await client.close();
+  await driver.finish();
+  return driver.stderr;
+}
+
+const warningOf = (name: string): RegExp => new RegExp(`${name}.*may stay held|may stay held.*${name}`);
+
+scenario('close logs an early release that stays unconfirmed', async (scene) => {
+  expect(await logOf(scene, { closes: true })).toMatch(warningOf(scene.name));
+});
+
+scenario(
+  'a normal exit logs an early release that stays unconfirmed',
+  async (scene) => {
+    expect(await logOf(scene, { closes: false })).toMatch(warningOf(scene.name));
+  },
+  false,
+  WAIT_AT_EXIT,
 );
 
 scenario('beyond their bound, releases wait for their commit', async (scene) => {

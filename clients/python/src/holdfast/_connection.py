@@ -141,8 +141,7 @@ class Connection:
 
     def mark_early(self, release: Call, confirmed: Callable[[Outcome], None]) -> None:
         """If an interim response ends the caller's wait, `confirmed` gets the final outcome."""
-        is_ending = self.is_closing or self.runtime.is_exiting or self.runtime.may_fork_unseen
-        if self._settings.early_release and not is_ending:
+        if self._settings.early_release and not self.is_closing and self.runtime.can_finish_later:
             self._early.mark(release, confirmed)
 
     def forget(self, call: Call) -> None:

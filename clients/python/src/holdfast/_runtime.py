@@ -60,7 +60,7 @@ class Runtime:
         self._pid = os.getpid()
         self._is_ended = False
         # From the start of `finish` on. A later handler of `atexit` may still make calls.
-        self.is_exiting = False
+        self._is_exiting = False
         self._is_in_uwsgi = "uwsgi" in sys.modules
         self._sleep = unpatched("time", "sleep")
         self.loop.set_exception_handler(self._report)
@@ -124,15 +124,24 @@ class Runtime:
         """True in uWSGI's master, whose calls must be over when they return."""
         return self._is_in_uwsgi and _uwsgi.is_master()
 
+    @property
+    def can_finish_later(self) -> bool:
+        """Whether a release may go on after its call has returned, because the exit will wait for it."""
+        # The parent of a daemonic process, such as a worker of a `Pool`, ends it with a signal.
+        current_process = getattr(sys.modules.get("multiprocessing"), "current_process", None)
+        is_daemonic = current_process is not None and current_process().daemon
+        return not (self._is_exiting or self.may_fork_unseen or is_daemonic)
+
     async def finish(self) -> None:
-        self.is_exiting = True
+        is_first_call, self._is_exiting = not self._is_exiting, True
         while True:
             # Cancelled calls need a turn of the loop to queue their releases.
             await asyncio.sleep(limits.POLL)
             if not any(one.awaits_confirmations() for one in list(self.active)):
                 break
-        for one in list(self.active):
-            one.warn_at_exit()
+        if is_first_call:
+            for one in list(self.active):
+                one.warn_at_exit()
         give_up_at = now() + limits.FINISH
         while now() < give_up_at:
             if not self.log.is_writing and not any(one.has_releases() for one in list(self.active)):
@@ -200,6 +209,7 @@ class Runtime:
                 return
 
 
+_IMPORTED_BY = os.getpid()
 # By process id. It has no mutex, which a fork could copy in its locked state.
 _runtimes: dict[int, Runtime] = {}
 # Kept, so that the garbage collector does not run the cleanup of the parent's tasks.
@@ -213,6 +223,9 @@ def current() -> Runtime:
         runtime = Runtime()
         if _runtimes.setdefault(pid, runtime) is not runtime:
             runtime.end()
+        elif pid != _IMPORTED_BY:
+            # `multiprocessing` removes the handlers that a child has inherited.
+            atexit.register(_before_exit)
     return _runtimes[pid]
 
 

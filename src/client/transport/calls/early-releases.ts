@@ -16,6 +16,8 @@ export class EarlyReleases {
   #marked = 0;
   /** The open calls whose `early` is `returned`, each with the time at which its caller would have given up. */
   readonly #returned = new Map<Call, number>();
+  /** The returned calls that the user has been warned of. */
+  readonly #reported = new WeakSet<Call>();
   /** When the last returned release ended that was sent more than once. */
   #resentEndedAt = -Infinity;
 
@@ -51,6 +53,13 @@ export class EarlyReleases {
   isAwaited(now: number): boolean {
     for (const until of this.#returned.values()) if (until > now) return true;
     return false;
+  }
+
+  /** Returns each release that has returned and is still open, but only once. */
+  takeUnreported(): Call[] {
+    const calls = [...this.#returned.keys()].filter((call) => !this.#reported.has(call));
+    for (const call of calls) this.#reported.add(call);
+    return calls;
   }
 
   /**
