@@ -303,11 +303,10 @@ function followKeys({
   });
 }
 
-function keyOperatorOf({ keys, upgrade, identity, auth }: Context): KeyOperator | undefined {
+function keyOperatorOf({ keys, identity, auth }: Context): KeyOperator | undefined {
   if (keys === undefined) return undefined;
   return new KeyOperator({
     follower: keys,
-    gate: upgrade,
     address: identity.address,
     fileKey: (id) => auth.sources.inFile(id),
     randomHex: (bytes) => randomBytes(bytes).toString('hex'),

@@ -85,7 +85,7 @@ export async function runUpgrade() {
   await roll(hosts, release, FORBID_ROLLBACK);
   const rolledBack = await status();
   await roll(hosts, ROOT);
-  await until(async () => assert.equal((await createKey()).code, 0), SLOWLY);
+  await until(async () => assert.match(await status(), /The upgrade is final/), SLOWLY);
   await shellOn(hosts, 1, 'holdfast cluster renew prod');
   for (const machine of MACHINES) await shellOn(hosts, machine, `holdfast cluster install prod/m${machine}`);
   return { keyBeforeFinal, rolledBack, upgraded: await status(), load: await stopLoad() };

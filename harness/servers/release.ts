@@ -15,8 +15,8 @@ import { provide, type Binary } from '../../src/cli/dev/programs/provisioner.ts'
 import { cached } from '../../src/cli/dev/programs/sources.ts';
 import { ROOT } from './holdfast.ts';
 
-/** 0.14.0, the only release that tests build. test/e2e/releases/stored has what earlier ones stored. */
-export const LATEST_RELEASE = '96615f77';
+/** 0.15.0, the only release that tests build. test/e2e/releases/stored has what earlier ones stored. */
+export const LATEST_RELEASE = '9cfd4211';
 
 const ARCHIVE_BYTES_MAX = 256 * 1024 * 1024;
 

@@ -60,7 +60,7 @@ export const waiter = all
   .pick({ owner: true, mode: true, permits: true, waitedMs: true })
   .partial({ waitedMs: true })
   .extend({
-    waitId: waitId.optional().describe('For cancel-wait. Absent while a process of 0.14.0 owns the lock'),
+    waitId,
     waitedAtLeast: atLeast,
     standby: z.boolean().optional().describe('The wait lasts for ever by design'),
     ...identity.shape,

@@ -80,10 +80,6 @@ test("the server's problems are shown as they are, beside failing requests", () 
   expect(shardsDown({ shards, problems })).toMatchObject([{ text: 'Down here.' }]);
 });
 
-test('a server that reports no problems because it is too old is not healthy', () => {
-  expect(problemsOf({})).toMatchObject([{ text: expect.stringContaining('too old') }]);
-});
-
 test('the heat map groups names by prefix', () => {
   const locks = ['order-1', 'order-2', '{a}/x', '{a}/y', 'deploy', '42'].map((name) => ({
     name,

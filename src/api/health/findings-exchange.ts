@@ -60,8 +60,6 @@ export class FindingsExchange {
   private readonly settings: ExchangeSettings;
   /** By process, never this one. `at` is when the collector got them, on this process's clock. */
   private readonly known = new Map<string, { readonly findings: Findings; readonly at: number }>();
-  /** The running owners that don't collect findings, because they are of the previous release. */
-  private readonly tooOld = new Set<string>();
   /** What was sent last, without the messages, whose details may change all the time. `at` is Infinity during a call. */
   private sent = { summary: '', at: -Infinity };
   /** True from a failed exchange until the next that succeeds, so an outage is logged once. */
@@ -78,7 +76,6 @@ export class FindingsExchange {
     for (const [process, { findings, at }] of this.known)
       if (now - at > FINDINGS_KEPT_MS || !(findings.isGateway || owners.has(process)))
         this.known.delete(process);
-    for (const process of this.tooOld.difference(owners)) this.tooOld.delete(process);
     return Array.from(this.known.values(), ({ findings }) => findings);
   }
 
@@ -124,7 +121,7 @@ export class FindingsExchange {
   private collector(): TermInfo | undefined {
     return this.settings
       .owners()
-      .filter(({ process, state }) => state === 'serving' && !this.tooOld.has(process))
+      .filter(({ state }) => state === 'serving')
       .sort((a, b) => (`${a.address} ${a.process}` < `${b.address} ${b.process}` ? -1 : 1))[0];
   }
 
@@ -133,8 +130,7 @@ export class FindingsExchange {
     this.sent = { summary, at: Infinity };
     try {
       const result = await this.settings.call(collector, { kind: 'findings', findings: shortened(own) });
-      if ('others' in result) this.receive(resultSchema.parse(result));
-      else this.tooOld.add(collector.process);
+      this.receive(resultSchema.parse(result));
       this.isFailing = false;
       this.sent = { summary, at: clock.now() };
     } catch (error) {

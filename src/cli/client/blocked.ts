@@ -66,7 +66,7 @@ function rowsOf(lock: WaitedLock): Row[] {
     showHeld(holder ?? {}),
     waiter.principal ?? '',
     holder?.principal ?? '',
-    String(waiter.waitId ?? ''),
+    String(waiter.waitId),
   ]);
 }
 

@@ -30,8 +30,7 @@ export async function cancelWait(name: string, flags: CancelWaitFlags): Promise<
     const notice = waitId === undefined ? `${quoted(owner!)} is not waiting` : `no wait ${waitId} remains`;
     return void process.stderr.write(noticeLine(`${notice} for ${quoted(name)}`));
   }
-  // The waits have ended, so a server of the previous release, which doesn't name them, must cause no error.
-  if (result.waits !== undefined) writeWaits(result.waits);
+  writeWaits(result.waits);
   if (isTerminal()) process.stdout.write(`${result.cancelled} cancelled.\n`);
 }
 

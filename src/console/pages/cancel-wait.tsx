@@ -14,7 +14,8 @@ const EVERY_MS = 1_000;
 type NamedWait = Pick<Waiter, 'waitId' | 'owner' | 'principal'>;
 
 /** What to end: without a `waitId`, all waits of the owner. It is fixed when the dialog opens. */
-export interface Wait extends NamedWait {
+export interface Wait extends Omit<NamedWait, 'waitId'> {
+  readonly waitId?: number;
   readonly name: string;
 }
 
@@ -50,7 +51,7 @@ export function CancelWaitDialog({ wait, onEnd }: CancelWaitDialogProps) {
       ) : (
         <>
           <p>This call will fail. No holder loses a lock.</p>
-          <WaitList waits={[wait]} label="The wait that ends" />
+          <WaitList waits={[{ ...wait, waitId }]} label="The wait that ends" />
         </>
       )}
       <ReasonField value={reason} onInput={setReason} />
@@ -87,10 +88,10 @@ function WaitList({ waits, label }: { readonly waits: readonly NamedWait[]; read
   if (waits.length === 0) return null;
   return (
     <ul class="claims" aria-label={label} tabIndex={0}>
-      {waits.map(({ waitId, owner, principal }, i) => (
-        <li key={waitId ?? i}>
+      {waits.map(({ waitId, owner, principal }) => (
+        <li key={waitId}>
           <Owner owner={owner} />
-          <Principal name={principal} /> {waitId && <span class="quiet unbroken">wait {waitId}</span>}
+          <Principal name={principal} /> <span class="quiet unbroken">wait {waitId}</span>
         </li>
       ))}
     </ul>

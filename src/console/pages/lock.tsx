@@ -194,7 +194,7 @@ function Queue({ lock, onCancel }: QueueProps) {
       >
         {waiters.map((waiter, i) => (
           // A focused button must stay with its wait while the queue moves up.
-          <tr key={waiter.waitId ?? i}>
+          <tr key={waiter.waitId}>
             <td class="number">{i + 1}</td>
             <th scope="row">
               <Owner {...waiter} />

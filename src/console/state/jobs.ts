@@ -15,8 +15,8 @@ export function hasFailed({ outcome }: Firing): boolean {
 }
 
 /** Whether it has failed in the last 24 hours, or has not succeeded since a failure. */
-export function hasFailures({ last, failing, failed }: Job): boolean {
-  return failed !== undefined || (failing ?? hasFailed(last));
+export function hasFailures({ failing, failed }: Job): boolean {
+  return failed !== undefined || failing;
 }
 
 /** Returns one section of the jobs: those with failures first, then running ones, each by name. */

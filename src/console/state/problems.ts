@@ -12,18 +12,12 @@ export interface Problem {
   readonly code?: string;
 }
 
-/** During an upgrade, a load balancer may send this page's requests to the previous release. */
-const TOO_OLD: Problem = {
-  isBad: false,
-  text: 'Health is unknown, because the responding server is too old.',
-};
-
-export function problemsOf({ problems }: Partial<Pick<Cluster, 'problems'>>, rates?: Rates): Problem[] {
-  return [...(problems?.map(shown) ?? [TOO_OLD]), ...ofRates(rates)];
+export function problemsOf({ problems }: Pick<Cluster, 'problems'>, rates?: Rates): Problem[] {
+  return [...problems.map(shown), ...ofRates(rates)];
 }
 
 /** The shards whose locks the responding process can't read. */
-export function shardsDown({ shards, problems = [] }: Pick<Cluster, 'shards'> & Partial<Cluster>): Problem[] {
+export function shardsDown({ shards, problems }: Pick<Cluster, 'shards' | 'problems'>): Problem[] {
   const down = shards.filter(({ state }) => state === 'down').map(({ name }) => name);
   return problems.filter(({ code, subject }) => code === 'shard_down' && down.includes(subject)).map(shown);
 }

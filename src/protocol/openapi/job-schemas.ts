@@ -26,10 +26,7 @@ const failed = z
   .describe('The firings that failed or were lost in the last 24 hours, and have not run again');
 const failing = z
   .boolean()
-  .optional()
-  .describe(
-    'The latest attempt that has ended did not succeed, also if another is running. Absent while a process of 0.14.0 owns the job',
-  );
+  .describe('The latest attempt that has ended did not succeed, also if another is running');
 export const jobList = z.object({
   jobs: z.array(z.object({ name, last: firing, failing, failed })),
   nextCursor,

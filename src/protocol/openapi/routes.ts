@@ -78,7 +78,6 @@ const HISTORY_ERRORS: readonly ErrorCode[] = [...COMMON_ERRORS, 'not_found'];
 const SESSION_ERRORS: readonly ErrorCode[] = [...OP_ERRORS, 'session_ended'];
 const SHARD_ERRORS: readonly ErrorCode[] = [...COMMON_ERRORS, 'too_large', 'unsupported_media_type'];
 const SHARD_CHANGE_ERRORS: readonly ErrorCode[] = [...SHARD_ERRORS, 'shards_refused', 'shards_changed'];
-const KEY_CHANGE_ERRORS: readonly ErrorCode[] = [...SHARD_ERRORS, 'mixed_versions'];
 
 const NAME = {
   name: 'name',
@@ -453,7 +452,7 @@ export const ROUTES = {
     summary: 'Store the hash of a new API key in the cluster',
     body: 'CreateKeyBody',
     responses: { 200: 'KeyChange' },
-    errors: [...KEY_CHANGE_ERRORS, 'idempotency_mismatch'],
+    errors: [...SHARD_ERRORS, 'idempotency_mismatch'],
   },
   revokeKey: {
     method: 'POST',
@@ -461,7 +460,7 @@ export const ROUTES = {
     summary: 'Revoke an API key in the whole cluster',
     body: 'RevokeKeyBody',
     responses: { 200: 'KeyRevoked' },
-    errors: KEY_CHANGE_ERRORS,
+    errors: SHARD_ERRORS,
   },
 
   getAuditEvents: {

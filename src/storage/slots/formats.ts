@@ -3,9 +3,9 @@
  * its predecessor here, and raises `CLUSTER_FORMAT` by one.
  */
 
-export const PREVIOUS_RELEASE = '0.14.0';
+export const PREVIOUS_RELEASE = '0.15.0';
 /** The `format` of a cluster record on which the previous release does not start. */
-export const CLUSTER_FORMAT = 7;
+export const CLUSTER_FORMAT = 8;
 export const PREVIOUS_FORMAT = CLUSTER_FORMAT - 1;
 /** The format of 0.12.0, the first release with a gate. Its marks have no number. */
 export const FIRST_GATED_FORMAT = 4;

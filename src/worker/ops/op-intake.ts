@@ -44,7 +44,7 @@ interface Shard extends ShardWith<'index' | 'ownedSlots' | 'living' | 'report'> 
   readonly space: { readonly watermark: Watermark };
 }
 
-interface Host extends FastPathHost, WorkerWith<'clock' | 'counters' | 'upgrade'> {
+interface Host extends FastPathHost, WorkerWith<'clock' | 'counters'> {
   readonly quotas: Quotas | undefined;
   readonly memorySpace: { readonly watermark: Watermark };
   readonly cacheConnection: number;

@@ -23,8 +23,6 @@ const SPREAD_MS = REPORT_EVERY_MS + 1_000;
 /** What a process sees of itself. */
 interface Facts {
   isGateway: boolean;
-  /** Of the previous release: it neither reports nor collects. */
-  isOld: boolean;
   expectOwners: number;
   slots: number;
   shard: Shard['state'];
@@ -37,7 +35,7 @@ interface Facts {
 }
 
 const USUAL: Facts = {
-  ...{ isGateway: false, isOld: false, expectOwners: 0, slots: 1, shard: 'up', isFull: false },
+  ...{ isGateway: false, expectOwners: 0, slots: 1, shard: 'up', isFull: false },
   ...{ keys: 'first', revokedInFile: [], expiries: [], cutOff: undefined, lost: [] },
 };
 
@@ -86,8 +84,8 @@ class Scene {
   async run(ms: number): Promise<void> {
     for (let passed = 0; passed < ms; passed += 500) {
       await this.clock.run(500);
-      for (const { facts, diagnosis } of this.running.values())
-        if (!facts.isOld) diagnosis.sweep(this.clock.now(), { isLeaving: false });
+      for (const { diagnosis } of this.running.values())
+        diagnosis.sweep(this.clock.now(), { isLeaving: false });
     }
     await this.clock.run(0);
   }
@@ -96,13 +94,11 @@ class Scene {
     return this.running.get(address)!.diagnosis;
   }
 
-  /** The problems, on which all processes of this version must agree. */
+  /** The problems, on which all processes must agree. */
   get verdict(): string[] {
-    const [first, ...others] = [...this.running.values()]
-      .filter(({ facts }) => !facts.isOld)
-      .map(({ diagnosis }) =>
-        merged(diagnosis.problems()).map((one) => `${one.severity} ${one.code} ${one.subject}`),
-      );
+    const [first, ...others] = [...this.running.values()].map(({ diagnosis }) =>
+      merged(diagnosis.problems()).map((one) => `${one.severity} ${one.code} ${one.subject}`),
+    );
     for (const other of others) expect(other.toSorted()).toEqual(first.toSorted());
     return first;
   }
@@ -118,10 +114,10 @@ class Scene {
 
   private call(address: string, json: string): object {
     const { traffic } = this;
-    const { facts, diagnosis } = this.running.get(address)!;
+    const { diagnosis } = this.running.get(address)!;
     traffic.calls++;
     if (traffic.isBroken) throw new Error('no link');
-    const result = facts.isOld ? '{"hasTrail":false,"hasLog":false}' : diagnosis.serve(json)!;
+    const result = diagnosis.serve(json)!;
     traffic.callBytesMax = Math.max(traffic.callBytesMax, Buffer.byteLength(json));
     traffic.resultBytesMax = Math.max(traffic.resultBytesMax, Buffer.byteLength(result));
     return JSON.parse(result);
@@ -284,15 +280,10 @@ test('keys files are a notice once they have differed for five minutes', async (
   expect(scene.verdict).toEqual([]);
 });
 
-test('processes of the previous release are unknown, and keep no others from sharing', async () => {
-  const scene = new Scene();
-  scene.start('a', { isOld: true, keys: 'other' });
-  scene.start('b', { expectOwners: 3 });
-  scene.start('c', { expiries: [['server', 0]] });
-  scene.start('g', { isGateway: true, isOld: true });
-  await scene.run(KEYS_DIFFER_MS + SPREAD_MS);
-  expect([scene.verdict, scene.logged]).toEqual([['notice certificate_expiring c server'], []]);
-  expect(scene.at('b').gatewayStates()(scene.running.get('g')!.id)).toBe('unknown');
+test('a gateway that has not reported yet is unknown', async () => {
+  const { scene } = await cluster();
+  scene.start('late', { isGateway: true });
+  expect(scene.at('b').gatewayStates()(scene.running.get('late')!.id)).toBe('unknown');
 });
 
 test("a gateway's state is what it reports, unless it has no link", async () => {

@@ -36,17 +36,17 @@ const SHARDS = ['s0', 's1', 's2'].map(
 );
 const SETTLED_MS = 3 * QUIET_MS;
 
-const FORMATS: Record<string, number> = { '0.12.0': 4, '0.13.0': 5, '0.14.0': 6 };
+const FORMATS: Record<string, number> = { '0.12.0': 4, '0.13.0': 5, '0.14.0': 6, '0.15.0': 7 };
 const formatsOf = (version: string) => (version in FORMATS ? { formats: { cluster: FORMATS[version] } } : {});
 const TERM = { lane: 0, born: 1, state: 'serving', seq: 0 } as const;
 const termOf = (process: string, version: string): Uint8Array =>
   encodeTermRecord({ process, address: `${process}:1`, version, ...formatsOf(version), ...TERM });
 
-/** How 0.14.0 reads the plan. @throws SyntaxError */
+/** How 0.15.0 reads the plan. @throws SyntaxError */
 function readAsPrevious(value: Uint8Array): void {
   const json = Buffer.from(value)
     .toString()
-    .replace(/^upgraded( [456])?\n/, '');
+    .replace(/^upgraded( [4-7])?\n/, '');
   if (json !== '') JSON.parse(json);
 }
 
@@ -116,7 +116,7 @@ class Scene {
   }
 }
 
-/** Takes the steps of 0.14.0: it checks the format once, and reads the cluster record and the plan before a term. */
+/** Takes the steps of 0.15.0: it checks the format once, and reads the cluster record and the plan before a term. */
 async function runPrevious(scene: Scene, startMs: number, onTerm: () => void): Promise<void> {
   const { domain, clock, connections } = scene.connect();
   const key = termKey(domain.name);
@@ -126,7 +126,7 @@ async function runPrevious(scene: Scene, startMs: number, onTerm: () => void): P
     if (plan !== undefined) readAsPrevious(plan.value);
     await sleep(clock, scene.random.between(0, 200));
     const compares = [{ key: CLUSTER_KEY, modRevision: cluster.modRevision }];
-    const changes = [{ put: key, value: termOf(domain.name, '0.14.0') }];
+    const changes = [{ put: key, value: termOf(domain.name, '0.15.0') }];
     if (!scene.stores[shard].txn({ compares, changes }, 'previous').succeeded) return;
     onTerm();
     await sleep(clock, scene.random.between(0, 3_000));
@@ -165,14 +165,14 @@ it('is never final while the previous release has a term, whenever that starts',
 });
 
 it.each<[string, (scene: Scene) => () => void]>([
-  ['process old:1 (0.14.0)', (scene) => scene.put(2, termKey('a'), termOf('old', '0.14.0'))],
+  ['process old:1 (0.15.0)', (scene) => scene.put(2, termKey('a'), termOf('old', '0.15.0'))],
   [
-    'gateway old:1 (0.14.0)',
+    'gateway old:1 (0.15.0)',
     (scene) =>
       scene.put(
         1,
         `${GATEWAY_PREFIX}g`,
-        Buffer.from('{"id":"g","address":"old:1","version":"0.14.0","formats":{"cluster":6}}'),
+        Buffer.from('{"id":"g","address":"old:1","version":"0.15.0","formats":{"cluster":7}}'),
       ),
   ],
   [
@@ -246,8 +246,10 @@ describe('a start on the data of older releases', () => {
     { format: 4, final: true },
     { format: 5, final: true, finalFormat: 4 },
     { format: 5, finalFormat: 5 },
+    { format: 6, finalFormat: 5 },
+    { format: 6, finalFormat: 6 },
   ];
-  const NOT_FINAL: Stored[] = [...OLDER, { format: 6, finalFormat: 5 }];
+  const NOT_FINAL: Stored[] = [...OLDER, { format: 7, finalFormat: 6 }];
 
   async function begin(stored: Stored): Promise<Scene> {
     const scene = await Scene.begin();
@@ -268,16 +270,16 @@ describe('a start on the data of older releases', () => {
   }
 
   it('keeps the gate shut beside the previous release, although that has opened its own', async () => {
-    const scene = await begin({ format: 6, finalFormat: 6 });
-    scene.put(0, termKey('a'), termOf('old', '0.14.0'));
+    const scene = await begin({ format: 7, finalFormat: 7 });
+    scene.put(0, termKey('a'), termOf('old', '0.15.0'));
     expect([(await start(scene)).isFinal, ...scene.stages]).toEqual([false, 'open', 'open', 'open']);
   });
 
   it.each(NOT_FINAL)('is rejected beside the previous release, and changes nothing: %o', async (stored) => {
     const scene = await begin(stored);
-    scene.put(0, termKey('a'), termOf('old', '0.14.0'));
+    scene.put(0, termKey('a'), termOf('old', '0.15.0'));
     const before = scene.stages;
-    await expect(start(scene)).rejects.toThrow('The upgrade to 0.14.0 is not final');
+    await expect(start(scene)).rejects.toThrow('The upgrade to 0.15.0 is not final');
     expect(scene.stages).toEqual(before);
   });
 
@@ -285,8 +287,8 @@ describe('a start on the data of older releases', () => {
     const scene = await begin(stored);
     expect((await start(scene)).isFinal).toBe(false);
     for (const store of scene.stores) {
-      expect(decodeClusterRecord(store.get(CLUSTER_KEY)!.value)).toMatchObject({ format: 6, finalFormat: 6 });
-      expect(Buffer.from(store.get(PLAN_KEY)!.value).toString()).toBe('upgraded 6\n');
+      expect(decodeClusterRecord(store.get(CLUSTER_KEY)!.value)).toMatchObject({ format: 7, finalFormat: 7 });
+      expect(Buffer.from(store.get(PLAN_KEY)!.value).toString()).toBe('upgraded 7\n');
     }
   });
 
@@ -295,10 +297,10 @@ describe('a start on the data of older releases', () => {
     const { connections, clock } = scene.connect();
     const txn = connections[0].txn.bind(connections[0]);
     connections[0].txn = (request) => {
-      if (request.changes.length > 0) scene.put(2, termKey('a'), termOf('old', '0.13.0'));
+      if (request.changes.length > 0) scene.put(2, termKey('a'), termOf('old', '0.14.0'));
       return txn(request);
     };
-    await expect(scene.finish(startUpgrade(connections, clock, false))).rejects.toThrow('old:1 (0.13.0)');
+    await expect(scene.finish(startUpgrade(connections, clock, false))).rejects.toThrow('old:1 (0.14.0)');
     expect(scene.stages).toEqual(['unfinished', 'unfinished', 'unfinished']);
   });
 });
@@ -309,7 +311,7 @@ describe('a process older than the previous release', () => {
     return scene.finish(checkReleases(connections, clock));
   };
 
-  it.each(['0.13.0', '0.12.0', '0.11.0', '0.1.0'])('prevents a start: %s', async (version) => {
+  it.each(['0.14.0', '0.13.0', '0.12.0', '0.11.0', '0.1.0'])('prevents a start: %s', async (version) => {
     const scene = await Scene.begin();
     scene.put(2, termKey('a'), termOf('old', version));
     await expect(check(scene)).rejects.toThrow(
@@ -319,8 +321,8 @@ describe('a process older than the previous release', () => {
 
   it('prevents no start if only its lease is left', async () => {
     const scene = await Scene.begin();
-    scene.put(0, termKey('b'), termOf('previous', '0.14.0'));
-    const expire = scene.put(2, termKey('a'), termOf('old', '0.13.0'));
+    scene.put(0, termKey('b'), termOf('previous', '0.15.0'));
+    const expire = scene.put(2, termKey('a'), termOf('old', '0.14.0'));
     scene.connect().clock.after(LIMITS.leaseTtlMs + 1_000, expire);
     expect(await check(scene)).toBe('open');
   });
@@ -328,11 +330,11 @@ describe('a process older than the previous release', () => {
   it('is logged and counted by a running process', async () => {
     const scene = await Scene.begin();
     const { finalizer } = scene.start({ allowsRollback: true });
-    const end = scene.put(2, termKey('a'), termOf('old', '0.13.0'));
+    const end = scene.put(2, termKey('a'), termOf('old', '0.14.0'));
     await scene.run(SETTLED_MS);
     expect([finalizer.outdated, scene.errors]).toEqual([
       1,
-      [expect.stringContaining('stop process old:1 (0.13.0)')],
+      [expect.stringContaining('stop process old:1 (0.14.0)')],
     ]);
     end();
     await scene.run(SETTLED_MS);

@@ -7,7 +7,6 @@ import { KeyOperator } from '../../../src/cluster/admin/keys/operator.ts';
 import { sleep } from '../../../src/platform/clock.ts';
 import { decodeKeyRecord, type StoredKey } from '../../../src/platform/config/access/key-record.ts';
 import { entryOf } from '../../../src/platform/config/access/keys.ts';
-import { UpgradeGate } from '../../../src/platform/upgrade-gate.ts';
 import { openCluster } from '../../../src/storage/slots/bootstrap.ts';
 import { KEYS_KEY } from '../../../src/storage/slots/key-copy.ts';
 import { encodeGateway, GATEWAY_PREFIX } from '../../../src/storage/slots/processes/running.ts';
@@ -59,7 +58,7 @@ class World {
   }
 
   /** Starts a process, without waiting for it. @param file the ids in its keys file */
-  spawn(name: string, { file = [] as string[], gate = UpgradeGate.opened() } = {}) {
+  spawn(name: string, { file = [] as string[] } = {}) {
     const { clock, connections } = this.hostOf(name);
     const logged: string[] = [];
     const write = (fields: object, message: string): void =>
@@ -75,7 +74,6 @@ class World {
     });
     const operator = new KeyOperator({
       follower,
-      gate,
       address: `${name}:1`,
       fileKey: (id) => (file.includes(id) ? entryOf(keyOf(id)) : undefined),
       randomHex: (bytes) => this.random.hex(bytes),
@@ -173,15 +171,9 @@ describe('a change', () => {
     expect(world.copies).toEqual(NAMES.map(() => b.follower.record));
   });
 
-  it('waits for the upgrade, and never reuses an id', async () => {
+  it('never reuses an id', async () => {
     const world = await World.create();
-    const gate = new UpgradeGate();
-    const { operator } = await world.start('a', { file: ['filed'], gate });
-    for (const change of [operator.create(keyOf('shop')), operator.revoke('filed', ADMIN)])
-      expect(await change).toMatchObject({ code: 'mixed_versions' });
-    await world.run(SETTLED_MS);
-    expect(world.copies).toEqual([undefined, undefined, undefined]);
-    gate.open();
+    const { operator } = await world.start('a', { file: ['filed'] });
     await world.finish(operator.revoke('gone', ADMIN));
     for (let i = 0; i < 2; i++)
       expect(await world.finish(operator.create(keyOf('shop')))).toMatchObject(COMPLETE);

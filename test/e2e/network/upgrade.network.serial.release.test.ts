@@ -6,7 +6,7 @@ test.skipIf(sandboxMissing)(
   "the latest release's machines are upgraded and rolled back under load",
   async () => {
     const report = await runCase<UpgradeReport>('upgrade', 'leader');
-    expect.soft(report.keyBeforeFinal.output).toMatch(/once its upgrade is final/);
+    expect.soft(report.keyBeforeFinal.code, report.keyBeforeFinal.output).toBe(0);
     expect.soft(report.rolledBack.match(/\tserving$/gm), report.rolledBack).toHaveLength(3);
     expect.soft(report.upgraded.match(/\tserving$/gm), report.upgraded).toHaveLength(3);
     expect.soft(report.load.errors).toEqual([]);

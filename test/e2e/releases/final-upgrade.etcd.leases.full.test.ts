@@ -53,7 +53,7 @@ describe.skipIf(etcdMissing || releaseMissing)('the upgrade', () => {
   async function expectPreviousRejected(): Promise<void> {
     const late = await stage.spawn(previous);
     expect((await late.ended).code).toBe(78);
-    expect(late.output).toContain('has format 7');
+    expect(late.output).toContain('has format 8');
   }
 
   it('of a data folder is final before the first request, unless --allow-rollback is set', async () => {
@@ -83,7 +83,7 @@ describe.skipIf(etcdMissing || releaseMissing)('the upgrade', () => {
     await (await stage.start(reversible)).kill();
     const store = openEmbeddedStore({ name: 's0', folder: join(stage.folder, 'data', 's0') });
     const cluster = await store.get(CLUSTER_KEY).finally(() => store.close());
-    expect(decodeClusterRecord(cluster!.value)).toMatchObject({ format: 6, finalFormat: 6 });
+    expect(decodeClusterRecord(cluster!.value)).toMatchObject({ format: 7, finalFormat: 7 });
     expect(await upgradeOf(await stage.start(previous))).toEqual({ final: true });
     expect((await listed(stage.http)).map(nameOf)).toEqual(before.map(nameOf));
   });
@@ -94,8 +94,8 @@ describe.skipIf(etcdMissing || releaseMissing)('the upgrade', () => {
     const { lockToken } = (await stage.http.acquire('kept', { ttlMs: 600_000 })).body;
     const early = await stage.spawn(current);
     expect((await early.ended).code).toBe(78);
-    expect(early.output).toContain('The upgrade to 0.14.0 is not final');
-    expect(await diagnosis('--shards', 'shards.yaml')).toEqual(matching(/^fail .*0.14.0 is not final/));
+    expect(early.output).toContain('The upgrade to 0.15.0 is not final');
+    expect(await diagnosis('--shards', 'shards.yaml')).toEqual(matching(/^fail .*0.15.0 is not final/));
     await heldUpBy(old, '--allow-rollback');
     await old.stop();
     await heldUpBy(await stage.start(reversible), '--allow-rollback');
@@ -136,16 +136,16 @@ describe.skipIf(etcdMissing || releaseMissing)('the upgrade', () => {
     const old = await stage.start(previous);
     const { lockToken } = (await stage.http.acquire('kept', { ttlMs: 600_000 })).body;
     const upgraded = await stage.start(current);
-    await heldUpBy(upgraded, `process 127.0.0.1:${old.port} (0.14.0)`);
+    await heldUpBy(upgraded, `process 127.0.0.1:${old.port} (0.15.0)`);
     const gateway = await stage.start({ program: previous.program, args: ['--role', 'gateway'] });
     const holding = await stage.start({ args: ['--role', 'gateway', '--allow-rollback'] });
     await heldUpBy(upgraded, `--allow-rollback is set on gateway 127.0.0.1:${holding.port}`);
     expect(await diagnosis('--shards', 'shards.yaml')).toEqual(
-      matching(/^warn .*rollback to 0.14.0 is possible: --allow-rollback/),
+      matching(/^warn .*rollback to 0.15.0 is possible: --allow-rollback/),
     );
     old.signal('SIGSTOP');
     await holding.stop();
-    await heldUpBy(upgraded, `still runs: gateway 127.0.0.1:${gateway.port} (0.14.0)`);
+    await heldUpBy(upgraded, `still runs: gateway 127.0.0.1:${gateway.port} (0.15.0)`);
     const follower = await stage.start({ args: ['--role', 'gateway'] });
     await gateway.stop();
 

@@ -62,13 +62,6 @@ export const EARLY_RELEASE_MUTATIONS: readonly Mutation[] = [
     ...ofWorker('not marked'),
   },
   {
-    name: 'releases are early during an upgrade',
-    file: RESPONSES,
-    find: ' && this.host.upgrade.isFinal',
-    replace: '',
-    ...ofWorker('before the upgrade is final'),
-  },
-  {
     name: 'a crowded worker sends interim responses',
     file: RESPONSES,
     find: '!this.rounds.isCrowded && ',

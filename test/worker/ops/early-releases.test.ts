@@ -78,13 +78,13 @@ describe.each([
     expect(await statusesAfter(a, release('alice'))).toEqual([204]);
   });
 
-  test('no release is early before the upgrade is final', async () => {
+  test('a release is early during an upgrade too', async () => {
     const rig = await WorkerRig.begin();
     rig.upgrade = new UpgradeGate();
     const a = rig.start('a');
     await rig.run(1_000);
     await a.ask(claim('alice', { flags }));
-    expect(await statusesAfter(a, early('alice'))).toEqual([204]);
+    expect(await statusesAfter(a, early('alice'))).toEqual(EARLY);
   });
 });
 

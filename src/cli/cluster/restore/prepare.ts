@@ -52,7 +52,7 @@ export async function prepare(dir: string, flags: PrepareFlags): Promise<string>
     waiting: { ...(longestTtl !== undefined && { longestTtl }), acceptTwoHolders },
     evidence: 'pending',
   });
-  // The unit of the previous release doesn't know the bar.
+  // systemd may still have the unit of a release before 0.15.0, which doesn't know the bar.
   mustRun('systemctl', ['daemon-reload']);
   mustRun('systemctl', ['stop', UNITS.holdfast]);
   provideDataFolder(site.targets.data);

@@ -58,8 +58,6 @@ export class Evidence {
   /** The shards whose replaced data has caused a warning. */
   private readonly unreadable = new Set<string>();
   private readonly data: string;
-  /** Has `highestToken` alone, as older versions read and write it. */
-  private readonly tokenFile: string;
   private readonly cluster: string;
   private readonly warn: (message: string) => void;
 
@@ -67,10 +65,10 @@ export class Evidence {
   constructor(data: string, cluster: string, warn: (message: string) => void) {
     this.data = data;
     this.file = resolve(data, EVIDENCE_FILE);
-    this.tokenFile = join(data, 'highest-token');
     this.cluster = cluster;
     this.warn = warn;
-    this.highestToken = readRecorded(this.tokenFile, z.int()) ?? 0;
+    // Releases before 0.15.0 recorded only this.
+    this.highestToken = readRecorded(join(data, 'highest-token'), z.int()) ?? 0;
     const recorded = readRecorded(this.file, fileSchema);
     if (recorded === undefined) return;
     this.highestToken = Math.max(this.highestToken, recorded.highestToken);
@@ -142,7 +140,6 @@ export class Evidence {
     const readAt = Object.fromEntries(this.readAt);
     try {
       await replaceFile(this.file, JSON.stringify({ cluster, highestToken, claim, keys, readAt }));
-      await replaceFile(this.tokenFile, String(highestToken));
     } catch (error) {
       throw new CommandError(
         Exit.unavailable,

@@ -18,7 +18,6 @@ import {
 } from '../../../platform/config/access/key-record.ts';
 import type { KeyEntry } from '../../../platform/config/access/keys.ts';
 import type { ErrorCode } from '../../../platform/errors.ts';
-import type { UpgradeGate } from '../../../platform/upgrade-gate.ts';
 import type { KeyChange, KeyRevoked } from '../../../protocol/responses.ts';
 import { causeOf } from '../../../storage/outage.ts';
 import {
@@ -37,7 +36,6 @@ const CHANGES_MAX = 64;
 
 export interface KeyOperatorSettings {
   readonly follower: KeyFollower;
-  readonly gate: UpgradeGate;
   /** That of this process. */
   readonly address: string;
   /** Returns the entry of this process's keys file. */
@@ -50,11 +48,6 @@ export interface KeyRejection {
   readonly detail: string;
 }
 
-const NOT_FINAL: KeyRejection = {
-  code: 'mixed_versions',
-  detail:
-    'The cluster can store keys once its upgrade is final. Until then, change the keys file of every process.',
-};
 const BUSY: KeyRejection = { code: 'overloaded', detail: `${CHANGES_MAX} changes of keys are in progress.` };
 
 export class KeyOperator {
@@ -127,7 +120,6 @@ export class KeyOperator {
   }
 
   private async change<Result>(work: () => Promise<Result | KeyRejection>): Promise<Result | KeyRejection> {
-    if (!this.settings.gate.isFinal) return NOT_FINAL;
     if (this.changes >= CHANGES_MAX) return BUSY;
     this.changes++;
     try {

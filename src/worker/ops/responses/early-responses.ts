@@ -7,7 +7,6 @@
  * its client retries the release until a final response confirms it.
  */
 import { Kind } from '../../../platform/op.ts';
-import type { UpgradeGate } from '../../../platform/upgrade-gate.ts';
 import {
   CONFIRMED_STATUS,
   Event,
@@ -22,7 +21,6 @@ interface Rounds {
 }
 
 interface Host {
-  readonly upgrade: UpgradeGate;
   readonly waitsForCommits: boolean;
 }
 
@@ -49,7 +47,7 @@ export class EarlyResponses {
 
   /** If false, every release gets only its final response. */
   get areOn(): boolean {
-    return !this.rounds.isCrowded && this.host.upgrade.isFinal && !this.host.waitsForCommits;
+    return !this.rounds.isCrowded && !this.host.waitsForCommits;
   }
 
   /** Responds to a release whose effect has just been written to `round`. */
