@@ -82,6 +82,7 @@ function hashOfSources() {
     'bundle-loadtest',
     'in-function',
     'inline-node-transport',
+    'lazy-builtins',
     'licenses',
   ].map((name) => `tools/${name}.js`);
   const settings = ['package-lock.json', ...tools, 'tsconfig.build.json', 'tsconfig.json'];

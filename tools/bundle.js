@@ -38,15 +38,15 @@ const NODE_MIN = 26;
  */
 function command(bundled) {
   return `${FIRST_LINES}// Written by tools/bundle.js, which says why this file is committed.
-import { existsSync } from 'node:fs';
-if (!existsSync(new URL('${bundled}', import.meta.url))) {
-  console.error('${NOT_BUILT}');
-  process.exit(69);
-}
 if (Number.parseInt(process.versions.node) < ${NODE_MIN} && !process.versions.bun) {
   console.error(\`holdfast: this needs Node ${NODE_MIN} or newer, and \${process.execPath} is \${process.versions.node}\`);
   process.exit(69);
 }
+if (!process.getBuiltinModule('node:fs').existsSync(new URL('${bundled}', import.meta.url))) {
+  console.error('${NOT_BUILT}');
+  process.exit(69);
+}
+(await import('../platform/compile-cache.js')).useCompileCache();
 await import('${bundled}');
 `;
 }
@@ -57,6 +57,8 @@ const ENTRIES = {
   'worker/thread.js': (bundled) => `export { default } from '${bundled}';\n`,
   'storage/keeper/thread.js': (bundled) => `import '${bundled}';\n`,
   'audit/thread.js': (bundled) => `import '${bundled}';\n`,
+  'cli/client/run/guard.js': (bundled) => `import '${bundled}';\n`,
+  'cli/client/run/spawn-thread.js': (bundled) => `import '${bundled}';\n`,
 };
 
 /** These packages have no native code, and load no files relative to their own location. */
@@ -103,11 +105,13 @@ function ownAddresses(dist) {
 }
 
 /** @param {string} folder contains the bundle */
-async function putInFunctions(folder) {
+async function rewriteModules(folder) {
+  const { withLazyBuiltins } = await import('./lazy-builtins.js');
   const { inFunction } = await import('./in-function.js');
   for (const name of readdirSync(folder)) {
-    if (!name.endsWith('.js') || name === FIRST_FILE) continue;
-    writeFileSync(join(folder, name), inFunction(name, readFileSync(join(folder, name), 'utf8')));
+    if (!name.endsWith('.js')) continue;
+    const code = withLazyBuiltins(name, readFileSync(join(folder, name), 'utf8'));
+    writeFileSync(join(folder, name), name === FIRST_FILE ? code : inFunction(name, code));
   }
 }
 
@@ -162,6 +166,6 @@ export async function bundleProgram(root, dist) {
     writeFileSync(join(dist, file), contents(posix.relative(posix.dirname(file), `bundle/${name}.js`)));
     rmSync(join(dist, `${file}.map`));
   }
-  await putInFunctions(join(dist, 'bundle'));
+  await rewriteModules(join(dist, 'bundle'));
   writeFileSync(join(dist, 'bundle', 'LICENSES.txt'), licensesOf(root, 'The bundle', [...names].sort()));
 }

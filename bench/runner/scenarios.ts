@@ -15,6 +15,7 @@ export const SCENARIOS = {
     new URL('../alternatives/clients/main.ts', import.meta.url),
     'the four clients, and Redis libraries',
   ],
+  starts: [new URL('../costs/starts.ts', import.meta.url), 'the CPU time of starting a server or a command'],
   scale: [new URL('../costs/scale/main.ts', import.meta.url), 'latency and CPU time as one setting grows'],
   overload: [new URL('../costs/overload/main.ts', import.meta.url), 'a small application beside a flood'],
   compaction: [

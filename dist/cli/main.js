@@ -12,13 +12,13 @@
 ':' //; case "$1 $2" in 'serve '* | 'doctor '* | 'up '* | 'audit sink' | 'load '* | 'slo '*) ;; *) [ -z "$NODE_OPTIONS" ] || unset NODE_OPTIONS ;; esac
 ':' //; exec node -- "$0" "$@"
 // Written by tools/bundle.js, which says why this file is committed.
-import { existsSync } from 'node:fs';
-if (!existsSync(new URL('../bundle/cli-main.js', import.meta.url))) {
-  console.error('holdfast: this copy is not built. In a checkout, run npm ci. A package manager cannot build Holdfast from a Git URL without install scripts and development dependencies: install the tarball holdfast-VERSION.tgz instead, which npm run pack:server writes in a checkout');
-  process.exit(69);
-}
 if (Number.parseInt(process.versions.node) < 26 && !process.versions.bun) {
   console.error(`holdfast: this needs Node 26 or newer, and ${process.execPath} is ${process.versions.node}`);
   process.exit(69);
 }
+if (!process.getBuiltinModule('node:fs').existsSync(new URL('../bundle/cli-main.js', import.meta.url))) {
+  console.error('holdfast: this copy is not built. In a checkout, run npm ci. A package manager cannot build Holdfast from a Git URL without install scripts and development dependencies: install the tarball holdfast-VERSION.tgz instead, which npm run pack:server writes in a checkout');
+  process.exit(69);
+}
+(await import('../platform/compile-cache.js')).useCompileCache();
 await import('../bundle/cli-main.js');

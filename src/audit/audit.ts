@@ -3,6 +3,7 @@ import { extname } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import { ConfigError } from '../platform/config/error.ts';
 import type { ShardSettings } from '../platform/config/shards.ts';
+import { threadEnvironment } from '../platform/compile-cache.ts';
 import { LIMITS } from '../platform/limits.ts';
 import type { ResourceUse } from '../platform/metrics/activity-fields.ts';
 import { dataFileOf } from '../storage/embedded/data-file.ts';
@@ -197,7 +198,7 @@ export class AuditThread implements AuditTrail, AuditQueries {
 
   private begin(): void {
     const entry = new URL(`./thread${extname(import.meta.url)}`, import.meta.url);
-    const worker = new Worker(entry, { workerData: this.data, name: 'audit' });
+    const worker = new Worker(entry, { workerData: this.data, name: 'audit', env: threadEnvironment() });
     this.worker = worker;
     worker.on('message', (report: AuditReport) => this.onReport(report));
     worker.on('error', (error) => this.log('error', 'the audit thread died; restarting it', { err: error }));

@@ -6,6 +6,7 @@
  *      │            │ a part failed               │ a second signal
  *      └─► exit 69, 78 └─► exit 1                  └─► exit 1
  */
+import { flushCompileCache } from 'node:module';
 import { constants } from 'node:os';
 import type { Settings } from '../platform/config/settings.ts';
 import { ConfigError } from '../platform/config/error.ts';
@@ -79,6 +80,8 @@ export async function runService(
     await cleanUp();
     throw startError(error);
   }
+  // Node would write it only at a clean exit.
+  flushCompileCache();
   announceListening(settings.log, server.url);
   if (isReloadDue) server.reload();
 }

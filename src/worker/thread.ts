@@ -3,6 +3,7 @@
  * the first one starts the worker, later ones carry notifications. Batches arrive on the worker's channel.
  */
 import { randomBytes } from 'node:crypto';
+import { flushCompileCache } from 'node:module';
 import { BroadcastChannel } from 'node:worker_threads';
 import { systemClock } from '../platform/clock.ts';
 import type { PlaceSettings } from '../platform/config/places.ts';
@@ -66,6 +67,7 @@ function start(task: WorkerStart): void {
     onProgress: () => void Atomics.add(progress, task.worker, 1),
     mainHeartbeat: () => Atomics.load(progress, task.workers),
   });
+  flushCompileCache();
   channel = new WorkerEnd(task.channel, worker.buffers, worker);
   worker.start();
 }

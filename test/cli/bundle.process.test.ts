@@ -1,14 +1,17 @@
 /** Tests the bundled program. It must have few files, because each file slows the start. */
-import { spawn } from 'node:child_process';
+import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { readdirSync, readFileSync } from 'node:fs';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
+import { useFolder } from '../folder.ts';
 import { FAILED_CHECK } from '../lock/table/arena-checks.ts';
 import { ROOT, startHoldfast, temporaryFolder } from '../../harness/servers/holdfast.ts';
 
 const FILES_MAX = 100;
+const home = useFolder();
 
 /** The files that one thread loaded, as V8 reports them. */
 interface Loaded {
@@ -33,6 +36,40 @@ it('loads few files in each thread of the service', async () => {
   } finally {
     await folder.remove();
   }
+});
+
+it('caches the code of all threads, also if it is killed, and works with a damaged cache or none', async () => {
+  const start = (XDG_CACHE_HOME: string) =>
+    startHoldfast({ folder: home, env: { XDG_CACHE_HOME, NODE_DEBUG_NATIVE: 'COMPILE_CACHE' } });
+  await (await start(home)).kill();
+  const warm = await start(home);
+  await warm.kill();
+  for (const part of ['serve-', 'worker-thread'])
+    expect(warm.output).toMatch(new RegExp(`${part}\\S*js was accepted`));
+
+  const entries = readdirSync(join(home, 'holdfast'), { recursive: true, withFileTypes: true });
+  for (const entry of entries)
+    if (entry.isFile()) writeFileSync(join(entry.parentPath, entry.name), 'damaged');
+  const server = await start(home);
+  try {
+    const printEnv = [join(ROOT, 'dist/cli/main.js'), 'run', 'a', '--', 'env'];
+    for (const cache of [{ HOME: home }, {}, { HOME: '/dev/null' }, { HOME: '/proc/self' }]) {
+      const env = { PATH: process.env['PATH'], HOLDFAST_URL: server.url, ...cache };
+      const { stdout, stderr } = await promisify(execFile)(process.execPath, printEnv, { env });
+      expect(stdout).toContain('HOLDFAST_FENCING_TOKEN');
+      expect(stdout + stderr).not.toMatch(/cache/i);
+    }
+  } finally {
+    await server.kill();
+  }
+});
+
+it("imports none of Node's modules, which would load their lazy parts", () => {
+  const folder = join(ROOT, 'dist/bundle');
+  const files = readdirSync(folder).filter((name) => name.endsWith('.js'));
+  expect(files.filter((name) => /from ?["']node:/.test(readFileSync(join(folder, name), 'utf8')))).toEqual(
+    [],
+  );
 });
 
 it('names the sources in stack traces of a thread', async () => {

@@ -7,6 +7,7 @@
 import { extname } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import type { MessagePort } from 'node:worker_threads';
+import { threadEnvironment } from '../../platform/compile-cache.ts';
 import type { ShardSettings } from '../../platform/config/shards.ts';
 import type { LeaseKeeper } from '../store.ts';
 import type { KeeperMessage } from './loop.ts';
@@ -51,7 +52,12 @@ export function startKeeperThread(options: KeeperThreadOptions): KeeperThread {
   const entry = new URL(`./thread${extname(import.meta.url)}`, import.meta.url);
   // It allocates little, so it doesn't need the young generation of a worker (platform/v8/heap-sizes.ts).
   const resourceLimits = { maxYoungGenerationSizeMb: 3 };
-  const worker = new Worker(entry, { workerData: data, name: 'keeper', resourceLimits });
+  const worker = new Worker(entry, {
+    workerData: data,
+    name: 'keeper',
+    resourceLimits,
+    env: threadEnvironment(),
+  });
   let stopping = false;
   const errors = new Map<string, number>();
   const renewalErrors = (shard: string): number => errors.get(shard) ?? 0;

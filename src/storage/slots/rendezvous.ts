@@ -115,6 +115,7 @@ function exponential(hash: number): number {
 }
 
 function lowestWeightedDraw(slot: number, candidates: readonly Candidate[], draw: typeof shardDraw): string {
+  if (candidates.length === 1 && candidates[0].weight > 0) return candidates[0].name;
   let winner: string | undefined;
   let smallest = Infinity;
   for (const { name, weight } of candidates) {

@@ -7,7 +7,7 @@ import { summaryOf } from '../../../tools/ci/summary.ts';
 import { listTestFiles } from '../../../tools/ci/test-files.ts';
 
 const all = listTestFiles();
-const nameOf = ({ path }) => path.replace(/^test\//, '').replace(/\..*/, '');
+const nameOf = ({ path }: { path: string }) => path.replace(/^test\//, '').replace(/\..*/, '');
 
 function select(...commits: string[][]) {
   const { required, wanted } = selectFiles(commits, all, readDurations());
@@ -42,15 +42,15 @@ test('a fixture selects the nearest tests', () => {
 
 /** Each file is recorded with 100 s. The machine runs one file at a time, in virtual time. */
 async function play({
-  required = [],
-  wanted,
-  seconds,
+  required = [] as string[],
+  wanted = [] as string[],
+  seconds = 0,
   slowdown = 1,
   realSeconds = 100,
   installSeconds = 0,
   failing = '',
 }) {
-  const fileOf = (name) => parseTestFile(`${name}.serial.full.test.ts`);
+  const fileOf = (name: string) => parseTestFile(`${name}.serial.full.test.ts`);
   const selection = { required: required.map(fileOf), wanted: wanted.map(fileOf) };
   const durations = Object.fromEntries(
     [...selection.required, ...selection.wanted].map(({ path }) => [

@@ -61,7 +61,7 @@ test('every folder and test in the table of areas exists', () => {
 
 test('the nightly workflow has a job for each stage of a release', () => {
   const { jobs } = parse(readFileSync(join(ROOT, '.github/workflows/full.yml'), 'utf8'));
-  const names = jobs.stage.strategy.matrix.stages.flatMap((stages) => stages.split(' '));
+  const names = jobs.stage.strategy.matrix.stages.flatMap((stages: string) => stages.split(' '));
   expect(names).toEqual(stagesOfLevel('release').map(({ name }) => name));
 });
 

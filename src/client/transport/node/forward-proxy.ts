@@ -11,7 +11,7 @@ import type { TlsOptions } from '../trust.ts';
 
 /** Returns undefined for a direct connection. */
 export function proxyFor(target: URL): URL | undefined {
-  const variables = proxyVariables();
+  const variables = proxyVariables(target);
   const read = (name: string): string => variables?.[name] ?? variables?.[name.toUpperCase()] ?? '';
   const proxy = (isSecure(target) && read('https_proxy')) || read('http_proxy');
   if (!/^https?:/i.test(proxy)) return undefined;
@@ -70,8 +70,12 @@ function loginFor({ username, password }: URL): http.OutgoingHttpHeaders {
 }
 
 /** Node gives them to its global agent when proxies are turned on. */
-function proxyVariables(): NodeJS.ProcessEnv | undefined {
-  const agents = [https.globalAgent, http.globalAgent] as { options?: { proxyEnv?: NodeJS.ProcessEnv } }[];
+function proxyVariables(target: URL): NodeJS.ProcessEnv | undefined {
+  // A command that needs no TLS starts sooner if it doesn't touch `https`.
+  const isPlain = !isSecure(target) && !process.env['http_proxy'] && !process.env['HTTP_PROXY'];
+  const agents = (isPlain ? [http.globalAgent] : [https.globalAgent, http.globalAgent]) as {
+    options?: { proxyEnv?: NodeJS.ProcessEnv };
+  }[];
   return agents.map((agent) => agent?.options?.proxyEnv).find(Boolean);
 }
 

@@ -23,6 +23,7 @@ import { MainEnd } from '../channel.ts';
 import type { WorkerMessage, WorkerShards, WorkerStart, WorkerTask, SocketCounts } from '../messages.ts';
 import type { ShardFollower, SlotOwner, WorkerProgress } from '../ports.ts';
 import { within } from '../../../platform/clock.ts';
+import { threadEnvironment } from '../../../platform/compile-cache.ts';
 
 export interface PoolSettings {
   readonly workers: number;
@@ -75,6 +76,7 @@ export class WorkerPool implements ShardFollower, SlotOwner {
       atomics: 'disabled',
       recordTiming: false,
       resourceLimits: settings.heap,
+      env: threadEnvironment(),
       loadBalancer: (task, threads) => {
         const { worker } = task[queueOptionsSymbol] as WorkerOption;
         return threads.find((thread) => thread.id === this.threads[worker]) ?? null;

@@ -28,7 +28,7 @@ import {
   Section,
   writeResponse,
 } from '../../../protocol/binary/response.ts';
-import { detailOf } from '../../../protocol/json/response.ts';
+import { ERROR_DETAILS } from '../../../protocol/error-details.ts';
 import type { Rejected } from '../../channel/rejected.ts';
 import type { WorkerWith } from '../../shard/dependencies.ts';
 import type { Activity } from '../activity/activity.ts';
@@ -51,7 +51,7 @@ export const NO_REQUEST = 0xffff_ffff;
 
 const response = new OpResponse();
 /** A binary client that doesn't know the code can still show this. */
-const CANCELLED_BY_ADMIN = new TextEncoder().encode(detailOf('cancelled_by_admin'));
+const CANCELLED_BY_ADMIN = new TextEncoder().encode(ERROR_DETAILS.cancelled_by_admin);
 
 /** Reused for every response, because rounds copy its fields. */
 class ReusedRecipient implements Recipient {
