@@ -28,7 +28,7 @@ func (c *Client) Campaign(ctx context.Context, name string, options ...AcquireOp
 
 // lead keeps the lock after ctx has ended, so that the next leader does not start while this one stops.
 func (l *Lock) lead(ctx context.Context, yield func(*Lock, error) bool) bool {
-	l.isInUse.Store(true)
+	l.isInBlock.Store(true)
 	stop := context.AfterFunc(ctx, func() { l.cancel(context.Cause(ctx)) })
 	defer func() {
 		stop()

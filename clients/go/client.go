@@ -27,7 +27,8 @@ import (
 
 // Client talks to one Holdfast service over one WebSocket. It is safe for concurrent use.
 type Client struct {
-	conn *connection
+	conn       *connection
+	openGroups atomic.Int32 // the running calls of AcquireAll
 
 	// These are guarded by conn.mu.
 	held          map[string]*Lock // what renews itself, by lock token or session id

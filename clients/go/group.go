@@ -4,17 +4,15 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 	"unicode/utf16"
 )
 
 // Group is several locks that are held together.
 type Group struct {
-	locks     []*Lock
-	ctx       context.Context
-	cancel    context.CancelCauseFunc
-	markInUse func()
+	locks  []*Lock
+	ctx    context.Context
+	cancel context.CancelCauseFunc
 
 	// These are guarded by the connection's mutex. They spare a check from visiting every lock.
 	byMonotonic, byWall minHeap[*entry] // the locks with a deadline of their own, by either clock
@@ -47,14 +45,13 @@ func (c *Client) AcquireAll(ctx context.Context, names []string, options ...Acqu
 }
 
 func (c *Client) acquireGroup(ctx context.Context, names, sorted []string, p params) (_ *Group, err error) {
+	c.openGroups.Add(1)
+	defer c.openGroups.Add(-1)
 	g := &groupAcquiring{client: c, params: p, names: sorted, locks: make([]*Lock, len(names))}
 	if p.wait > 0 {
 		err = g.inOrder(ctx)
 	} else {
 		err = g.atOnce(ctx)
-	}
-	if err == nil {
-		c.spareIfClosing(g.locks)
 	}
 	// One lock may have been lost during the wait for another.
 	byName := make(map[string]*Lock, len(names))
@@ -93,11 +90,6 @@ func sortNames(names []string) ([]string, error) {
 func (c *Client) newGroup(ctx context.Context, locks []*Lock) *Group {
 	g := &Group{locks: locks, firstEnded: len(locks)}
 	g.ctx, g.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
-	g.markInUse = sync.OnceFunc(func() {
-		for _, lock := range locks {
-			lock.isInUse.Store(true)
-		}
-	})
 	c.conn.mu.Lock()
 	defer c.conn.mu.Unlock()
 	for i, lock := range locks {
@@ -128,7 +120,6 @@ func (m *groupMember) update() {
 
 // check returns the time left, or the first lock that has ended.
 func (g *Group) check() (time.Duration, *Lock) {
-	g.markInUse()
 	conn := g.locks[0].client.conn
 	conn.mu.Lock()
 	defer conn.mu.Unlock()
@@ -155,7 +146,6 @@ func (g *Group) Format(f fmt.State, _ rune) {
 
 // Context is like [Lock.Context]. It is cancelled as soon as one of the locks ends.
 func (g *Group) Context() context.Context {
-	g.markInUse()
 	return checkedContext{g.ctx, g.Remaining}
 }
 

@@ -135,6 +135,8 @@ const (
 	finishTime = 500 * time.Millisecond
 	// gracePoll is how often Close checks whether the holders have released.
 	gracePoll = 5 * time.Millisecond
+	// loggedNamesMax is the most locks that the warning of Close names.
+	loggedNamesMax = 20
 	// flushTime is how long Close waits for the log handler.
 	flushTime = 100 * time.Millisecond
 	// logRecordsMax limits the records that wait for a slow log handler.

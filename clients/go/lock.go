@@ -24,7 +24,7 @@ type Lock struct {
 	isFiring     bool
 	isLeadership bool
 	wasSentOnce  bool        // no copy of the acquire can still arrive
-	isInUse      atomic.Bool // checked for a loss, or granted during a close, so Close does not release it
+	isInBlock    atomic.Bool // Campaign runs the work, so Close renews the lock until that ends
 	// The context of the call of Once. It is nil for other locks, and once the call has ended uncancelled.
 	callersContext atomic.Pointer[context.Context]
 
@@ -66,14 +66,12 @@ func (l *Lock) Format(f fmt.State, _ rune) {
 // [ErrLockLost] when the lock can't be trusted any more, and without a cause when the lock is released
 // or detached. It has the values of the context that acquired the lock, but not its deadline.
 func (l *Lock) Context() context.Context {
-	l.isInUse.Store(true)
 	return checkedContext{l.ctx, l.Remaining}
 }
 
 // Remaining returns for how long the lock can be trusted without another renewal, or 0.
 // In [Client.Once] it is also 0 after a cancellation.
 func (l *Lock) Remaining() time.Duration {
-	l.isInUse.Store(true)
 	l.client.conn.mu.Lock()
 	left := l.check(time.Now())
 	l.client.conn.mu.Unlock()
@@ -86,7 +84,6 @@ func (l *Lock) Remaining() time.Duration {
 // Err returns nil if the lock can be trusted now. Otherwise the error is [ErrLockLost], with the reason.
 // After [Client.Once] was cancelled, the reason is "cancelled", and it wraps the error of that context.
 func (l *Lock) Err() error {
-	l.isInUse.Store(true)
 	l.client.conn.mu.Lock()
 	l.check(time.Now())
 	isLost := l.isLost()
@@ -122,7 +119,7 @@ func (l *Lock) Release(ctx context.Context) error {
 // Keep is like [Lock.Release], but leaves the lock held for 1 s to 24 h from now, so that nobody repeats
 // the work. The process may exit meanwhile, and a deferred Release does nothing. With 0 it releases.
 //
-// It also works after [Client.Close] while the lock is in use, although the lock has signalled its loss.
+// It also works after [Client.Close] until the lock expires, although the lock has signalled its loss.
 // If no response comes, the lock may end with its old TTL. A lock in a session can't be kept.
 func (l *Lock) Keep(ctx context.Context, keep time.Duration) error {
 	if err := l.checkKeep(keep); err != nil {

@@ -38,8 +38,6 @@ func (c *Client) keep(a *acquiring, m *message) *Lock {
 		hasLockDelay: a.LockDelayMs > 0,
 		wasSentOnce:  a.Op == "acquire" && a.sends == 1 && m.Status == 201 && a.session == nil,
 	}
-	// A claim that is granted during a close may get no grace period at all.
-	l.isInUse.Store(l.isFiring || c.finishClosing != nil)
 	if l.isFiring {
 		c.firings[l] = true
 	}

@@ -286,7 +286,7 @@ func TestNoGoroutineOutlivesClose(t *testing.T) {
 	holding, connecting := s.client(), hanging.client()
 	lock := mustLock(t, acquireLater(background, holding))
 	waiting := acquireLater(background, connecting, Wait(Forever))
-	holding.Close()
+	holding.Shutdown(ReleaseLocks())
 	connecting.Close()
 	equal(t, context.Cause(lock.Context()), ErrLockLost)
 	is(t, await(t, waiting).err, ErrClosed)

@@ -17,12 +17,12 @@ func sessionWith(t *testing.T, client *Client, options ...[]AcquireOption) (*Ses
 	return session, locks
 }
 
-func TestCloseReleasesLocksWithADelayBeforeTheirSession(t *testing.T) {
+func TestReleaseLocksReleasesThoseWithADelayBeforeTheirSession(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
 	client := s.client()
 	sessionWith(t, client, nil, []AcquireOption{LockDelay(time.Minute)})
-	client.Close()
+	is(t, client.Shutdown(ReleaseLocks()), nil)
 	end := s.next("session.end")
 	equal(t, len(s.requests["release"]), 1)
 	release := s.next("release")
@@ -41,40 +41,49 @@ func TestAForcedReleaseEndsOnlyItsOwnLock(t *testing.T) {
 	is(t, session.Err(), nil)
 }
 
-func TestALockInUseAndItsSessionOutlastClose(t *testing.T) {
+func TestACampaignAndItsSessionOutlastClose(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
 	client := s.client(WithDefaults(TTL(3 * time.Second)))
-	_, locks := sessionWith(t, client, nil, nil)
-	work := locks[0].Context()
-	client.Shutdown(Grace(0))
-	await(t, work.Done())
-	equal(t, s.next("release").Name, "b")
-	s.next("acquire").socket.CloseNow()
-	for range len(s.requests["session.keepalive"]) + 2 {
-		s.next("session.keepalive")
+	session, _ := sessionWith(t, client, nil)
+	for leadership, err := range session.Campaign(background, "leader") {
+		is(t, err, nil)
+		client.Shutdown(Grace(0), ReleaseLocks())
+		await(t, leadership.Context().Done())
+		equal(t, s.next("release").Name, "a")
+		s.next("acquire").socket.CloseNow()
+		for range len(s.requests["session.keepalive"]) + 2 {
+			s.next("session.keepalive")
+		}
+		for len(s.requests["release"]) > 0 {
+			equal(t, s.next("release").Name, "a")
+		}
+		equal(t, len(s.requests["session.end"]), 0)
+		break
 	}
-	for len(s.requests["release"]) > 0 {
-		equal(t, s.next("release").Name, "b")
-	}
-	equal(t, len(s.requests["session.end"]), 0)
-	is(t, locks[0].Release(background), ErrLockLost)
-	equal(t, len(s.requests["release"]), 1)
+	equal(t, s.next("release").Name, "leader")
 	s.next("session.end")
 	await(t, client.conn.ctx.Done())
 }
 
-func TestASessionInUseKeepsAllItsLocksAfterClose(t *testing.T) {
+func TestASessionExpiresAfterCloseOnceItsCampaignHasEnded(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
 	client := s.client(WithDefaults(TTL(3 * time.Second)))
-	session, _ := sessionWith(t, client, []AcquireOption{LockDelay(time.Minute)})
-	is(t, session.Err(), nil)
-	client.Shutdown(Grace(0))
-	s.next("session.keepalive")
+	session, _ := sessionWith(t, client, nil)
+	for range session.Campaign(background, "leader") {
+		client.Shutdown(Grace(0))
+		break
+	}
+	await(t, client.conn.ctx.Done())
+	equal(t, s.next("release").Name, "leader")
 	equal(t, len(s.requests["release"])+len(s.requests["session.end"]), 0)
-	is(t, session.End(background), ErrLockLost)
-	equal(t, len(s.requests["session.end"]), 1)
+}
+
+func TestReleaseLocksContradictsLeaveLocks(t *testing.T) {
+	t.Parallel()
+	err := newService(t).client().Shutdown(ReleaseLocks(), LeaveLocks())
+	equal(t, err.(*Error).Code, "bad_request")
 }
 
 func TestOnlyTheLocksThatAKeepAliveListsAreVerified(t *testing.T) {

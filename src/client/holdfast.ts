@@ -370,9 +370,10 @@ export class Holdfast extends Locks implements AsyncDisposable {
   }
 
   /**
-   * Aborts the signals of all held locks and sessions, gives their holders time to release them, and releases
-   * those that are not in use. A lock that is still in use is renewed until its holder releases it, but it
-   * does not keep the process alive.
+   * Aborts the signals of all held locks and sessions, and gives their holders a grace period to release them. It
+   * never shortens a lock. The lock of `using` or of a campaign is renewed until its work ends. Any other that is
+   * still held then is logged and left to expire with a full TTL, unless its holder releases it. None of them keeps
+   * the process alive. Only the options of the first call count.
    *
    * All that begins when the last running firing of `once` has ended. Until then, it only ends elections,
    * leaderships and other calls of `once`. If the grace period ends first, it returns, and the client finishes
@@ -380,9 +381,13 @@ export class Holdfast extends Locks implements AsyncDisposable {
    */
   close(options?: CloseOptions): Promise<void> {
     // When `close` is used as a listener, its argument is a signal name or an event.
-    if (options?.constructor === Object) warnOfUnknownOptions('close', options, ['release', 'graceMs']);
+    if (options?.constructor === Object)
+      warnOfUnknownOptions('close', options, ['graceMs', 'releaseLocks', 'release']);
     const graceMs = integerOf('graceMs', options?.graceMs, 0, GRACE_MS_MAX);
-    return this.#keeper.close({ release: options?.release, graceMs });
+    const { release, releaseLocks = false } = options ?? {};
+    if (typeof releaseLocks !== 'boolean') throw wrong('releaseLocks', 'true or false', releaseLocks);
+    if (releaseLocks && release === false) throw badRequest('releaseLocks contradicts release: false');
+    return this.#keeper.close({ graceMs, releaseLocks, release });
   }
 
   [Symbol.asyncDispose](): Promise<void> {

@@ -26,9 +26,11 @@ export const TIMEOUT_MS = 10_000;
 /** With a shorter timeout, calls would often fail just before a successful response. */
 export const TIMEOUT_MS_MIN = 100;
 export const TIMEOUT_MS_MAX = 86_400_000;
-/** How long `close` waits for a lock that is in use: well within the time that supervisors allow. */
+/** How long `close` waits for the holders of locks: well within the time that supervisors allow. */
 export const GRACE_MS = 2_000;
 export const GRACE_MS_MAX = 86_400_000;
+/** The most locks that the warning of a close names. */
+export const LOGGED_NAMES_MAX = 20;
 
 /** The most distinct warnings per process. Unknown option names may come from data, so a bound is needed. */
 export const WARNINGS_MAX = 100;

@@ -1,5 +1,6 @@
-/** Locks that are still in use when their client closes, on a virtual clock. */
+/** Locks that are still held when their client closes, on a virtual clock. */
 import { describe, expect, test } from 'vitest';
+import { GRACE_MS } from '../../src/client/limits.ts';
 import { Kind } from '../../src/platform/op.ts';
 import { settled } from './model-world.ts';
 import { TRANSPORTS } from './simulation/program.ts';
@@ -18,10 +19,10 @@ describe.each(Object.entries(TRANSPORTS))('over %s', (_, transport) => {
     const stage = new Stage({ transport });
     const { holdfast, service, world } = stage;
     const block = stage.errorOf(holdfast.using('lock', { ttlMs: TTL_MS }, () => world.pause(5 * TTL_MS)));
-    void holdfast.acquire('unused');
+    void holdfast.acquire('other');
     await world.pause(1_000);
-    await holdfast.close();
-    expect(service.holderOf('unused')).toBeUndefined();
+    await holdfast.close({ releaseLocks: true });
+    expect([service.holderOf('other'), stage.machine.warnings]).toEqual([undefined, []]);
     stage.machine.reset();
     await world.pause(3 * TTL_MS);
     expect(service.holderOf('lock')).toBeDefined();
@@ -65,23 +66,49 @@ describe.each(Object.entries(TRANSPORTS))('over %s', (_, transport) => {
     expect(isClosed).toBe(true);
   });
 
-  test('a lock and a session that are granted during a close are renewed until their holders end them', async () => {
+  test.each([undefined, 0, 4 * TTL_MS])(
+    'a lock that nobody checks lasts for a grace period of %s ms and a full TTL',
+    async (graceMs) => {
+      const stage = new Stage({ transport });
+      const { holdfast, service, world } = stage;
+      const session = await settled(world, holdfast.session({ ttlMs: TTL_MS }));
+      await settled(world, Promise.all([stage.acquire(TTL_MS), session.acquire('bound')]));
+      await stage.pass(TTL_MS / 4);
+      void holdfast.close({ graceMs });
+      await stage.pass((graceMs ?? GRACE_MS) + TTL_MS - 100);
+      expect(service.heldLocks()).toHaveLength(2);
+      expect(stage.machine.warnings).toEqual([expect.stringMatching(/left to expire: "\w+", "\w+"\./)]);
+      await stage.pass(1_000);
+      expect(service.heldLocks()).toEqual([]);
+      await stage.pass(TTL_MS);
+      expect(stage.machine.openHandles).toBe(0);
+    },
+  );
+
+  test('the warning names a bounded number of locks', async () => {
+    const { holdfast, machine, world } = new Stage({ transport });
+    await settled(world, holdfast.acquireAll(Array.from({ length: 25 }, (_, i) => `lock-${i}`)));
+    await settled(world, holdfast.close({ graceMs: 0 }));
+    expect(machine.warnings).toEqual([expect.stringMatching(/: ("lock-\d+",? ){20}and 5 more\./)]);
+  });
+
+  test('close returns as soon as the holders have released, and a session ends with its last lock', async () => {
+    const stage = new Stage({ transport });
+    const session = await settled(stage.world, stage.holdfast.session());
+    const lock = await settled(stage.world, session.acquire('lock'));
+    lock.signal.addEventListener('abort', () => void lock.release());
+    await settled(stage.world, stage.holdfast.close({ graceMs: 600_000 }), 1_000);
+    expect(stage.requests.slice(-2).map(({ op }) => op)).toEqual([Kind.release, Kind.sessionEnd]);
+    expect([stage.machine.warnings, stage.machine.openHandles]).toEqual([[], 0]);
+  });
+
+  test('releaseLocks waits for no holder, and contradicts release: false', async () => {
     const stage = new Stage({ transport });
     const { holdfast, service, world } = stage;
-    const firing = holdfast.once('job', 'monday', {}, () => world.pause(5_000));
-    void holdfast.acquire('older');
-    await stage.pass(1_000);
-    await settled(world, holdfast.close());
-    const lock = await stage.acquire(TTL_MS);
-    const session = await settled(world, holdfast.session({ ttlMs: TTL_MS }));
-    const hasEndedSession = (): boolean => stage.requests.some(({ op }) => op === Kind.sessionEnd);
-    await settled(world, firing);
-    await stage.pass(3 * TTL_MS);
-    expect([service.heldLocks().map(({ name }) => name), hasEndedSession()]).toEqual([['lock'], false]);
-    await stage.errorOf(lock.release());
-    await stage.errorOf(session.end());
-    await stage.pass(1_000);
-    expect([service.heldLocks(), hasEndedSession(), stage.machine.openHandles]).toEqual([[], true, 0]);
+    const { signal } = await stage.acquire(TTL_MS);
+    expect(() => holdfast.close({ releaseLocks: true, release: false })).toThrow('contradicts');
+    await settled(world, holdfast.close({ releaseLocks: true }), GRACE_MS / 2);
+    expect([signal.aborted, service.heldLocks(), stage.machine.openHandles]).toEqual([true, [], 0]);
   });
 
   test.each(['client', 'session'])(
@@ -102,6 +129,7 @@ describe.each(Object.entries(TRANSPORTS))('over %s', (_, transport) => {
       expect([ended.aborted, service.holderOf('lock') !== undefined]).toEqual([true, true]);
       expect(await stage.errorOf(leadership.release())).toMatchObject({ reason: 'closed' });
       expect(await settled(world, firing)).toEqual({ ran: true, value: 7 });
+      if ('end' in source) await stage.errorOf(source.end());
       await stage.pass(1_000);
       expect([service.heldLocks(), stage.machine.openHandles]).toEqual([[], 0]);
     },
@@ -133,7 +161,9 @@ describe.each(Object.entries(TRANSPORTS))('over %s', (_, transport) => {
 
   test.each(['works', 'is down', 'is silent'])('the process can exit while the server %s', async (state) => {
     const stage = new Stage({ transport });
-    (await stage.acquire(TTL_MS)).assertHeld();
+    await stage.acquire(TTL_MS);
+    void stage.holdfast.using('block', { ttlMs: TTL_MS }, () => new Promise(() => {}));
+    await stage.pass(1_000);
     await settled(stage.world, stage.holdfast.close());
     if (state === 'is down') stage.server.kill();
     if (state === 'is silent') stage.machine.cut(10 * TTL_MS);
@@ -143,36 +173,27 @@ describe.each(Object.entries(TRANSPORTS))('over %s', (_, transport) => {
     }
   });
 
-  test('a session lasts as long as its last lock in use, and its other locks are released', async () => {
+  test.each([false, true])('a block keeps its session alive, with releaseLocks: %s', async (releaseLocks) => {
     const stage = new Stage({ transport });
-    const session = await settled(stage.world, stage.holdfast.session({ ttlMs: TTL_MS }));
-    const [used] = await settled(stage.world, Promise.all([session.acquire('a'), session.acquire('b')]));
-    used.assertHeld();
-    await settled(stage.world, stage.holdfast.close());
-    await stage.pass(3 * TTL_MS);
-    expect(stage.service.heldLocks().map(({ name }) => name)).toEqual(['a']);
-    await stage.errorOf(used.release());
-    await stage.pass(1_000);
-    expect(stage.requests.some(({ op }) => op === Kind.sessionEnd)).toBe(true);
-    expect(stage.machine.openHandles).toBe(0);
+    const { holdfast, service, world } = stage;
+    const session = await settled(world, holdfast.session({ ttlMs: TTL_MS }));
+    const block = stage.errorOf(session.using('block', {}, () => world.pause(4 * TTL_MS)));
+    void session.acquire('other');
+    await world.pause(1_000);
+    await holdfast.close({ releaseLocks });
+    await world.pause(3 * TTL_MS);
+    const names = service.heldLocks().map(({ name }) => name);
+    expect(names.toSorted()).toEqual(releaseLocks ? ['block'] : ['block', 'other']);
+    await block;
+    await stage.pass(2 * TTL_MS);
+    expect(stage.requests.some(({ op }) => op === Kind.sessionEnd)).toBe(releaseLocks);
+    expect([service.heldLocks(), stage.machine.openHandles]).toEqual([[], 0]);
   });
 
-  test("work that watches only its session's signal keeps all its locks", async () => {
+  test.each(['left to expire', 'gone at the server'])("a block's renewals end if it is %s", async (why) => {
     const stage = new Stage({ transport });
-    const session = await settled(stage.world, stage.holdfast.session({ ttlMs: TTL_MS }));
-    await settled(stage.world, session.acquire('a'));
-    expect(session.signal.aborted).toBe(false);
-    await settled(stage.world, stage.holdfast.close());
-    await stage.pass(3 * TTL_MS);
-    expect(stage.service.holderOf('a')).toBeDefined();
-    await stage.errorOf(session.end());
+    void stage.holdfast.using('lock', { ttlMs: TTL_MS }, () => new Promise(() => {}));
     await stage.pass(1_000);
-    expect([stage.service.holderOf('a'), stage.machine.openHandles]).toEqual([undefined, 0]);
-  });
-
-  test.each(['left to expire', 'gone at the server'])('the renewals end if the lock is %s', async (why) => {
-    const stage = new Stage({ transport });
-    (await stage.acquire(TTL_MS)).assertHeld();
     await settled(stage.world, stage.holdfast.close({ release: why !== 'left to expire' }));
     if (why === 'gone at the server') stage.service.lock('lock').holders[0].expiry.expire();
     await stage.pass(TTL_MS + 1_000);

@@ -204,7 +204,7 @@ describe('a release waits for its commit', () => {
   test('if the client is closing', async () => {
     const stage = stageWith();
     await stage.acquire(TTL_MS);
-    await expectCommitted(stage, stage.holdfast.close());
+    await expectCommitted(stage, stage.holdfast.close({ releaseLocks: true }));
   });
 
   test('if too many are open', async () => {

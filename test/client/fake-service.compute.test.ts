@@ -38,6 +38,12 @@ describe.each(['real', 'fake'])('with %s timers', (timers) => {
   test('close ends its grace period even if nothing advances the clock', async () => {
     await a.acquire('x');
     await a.close({ graceMs: 10 });
+    expect(await b.tryAcquire('x')).toBeNull();
+  });
+
+  test('close releases locks if it is asked to', async () => {
+    await a.acquire('x');
+    await a.close({ releaseLocks: true });
     expect(await b.tryAcquire('x')).not.toBeNull();
   });
 

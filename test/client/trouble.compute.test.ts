@@ -332,13 +332,13 @@ describe.each(Object.entries(TRANSPORTS))('over %s', (_, transport) => {
     expect(stage.service.holderOf('lock')).toBeUndefined();
   });
 
-  test('close() waits for the work of using, but not for locks that nobody has checked', async () => {
+  test('a close that releases locks waits for the work of using, but not for other holders', async () => {
     const stage = stageOf();
     const { world, holdfast, service } = stage;
     await settled(world, holdfast.acquireAll(['idle']));
     const working = holdfast.using('lock', {}, () => world.pause(1_000)).catch((error: unknown) => error);
     await stage.pass(100);
-    const closing = holdfast.close();
+    const closing = holdfast.close({ releaseLocks: true });
     await stage.pass(800);
     expect(service.holderOf('lock')).toBeDefined();
     await settled(world, closing, 500);

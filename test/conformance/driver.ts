@@ -287,7 +287,10 @@ export class Client extends Remote {
     return this.send('forceRelease', { name, reason, fencingToken });
   }
 
-  close(options: { release?: boolean; graceMs?: number } = { graceMs: 0 }): Promise<void> {
+  /** By default it cleans up at once. `{}` is the plain close of the language. */
+  close(
+    options: { graceMs?: number; releaseLocks?: true; release?: false } = { graceMs: 0, releaseLocks: true },
+  ): Promise<void> {
     return this.send('close', options);
   }
 

@@ -72,7 +72,10 @@ class Stage {
   }
 
   async stop(): Promise<void> {
-    await Promise.all([this.witness?.close(), ...this.drivers.map((driver) => driver.stop())]);
+    await Promise.all([
+      this.witness?.close({ releaseLocks: true }),
+      ...this.drivers.map((driver) => driver.stop()),
+    ]);
     await this.nginx?.stop();
     await this.server?.kill();
     await this.folder?.remove();

@@ -115,7 +115,9 @@ export async function measureLoop(task: LoopTask): Promise<LoopRow> {
   const [p50Ms, p99Ms] = [quantile(latencies, 0.5), quantile(latencies, 0.99)];
   const shares = { fairness: fairnessOf(turns), unserved: turns.filter((count) => count === 0).length };
   await Promise.all(
-    clients.flatMap(({ holdfast }: Partial<Client>) => holdfast?.close({ graceMs: 0 }) ?? []),
+    clients.flatMap(
+      ({ holdfast }: Partial<Client>) => holdfast?.close({ graceMs: 0, releaseLocks: true }) ?? [],
+    ),
   );
   return { name, library, perSecond, p50Ms, p99Ms, ...shares, ...errors, clientUs, serverUs, storeUs };
 }

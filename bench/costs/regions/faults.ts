@@ -190,7 +190,7 @@ async function startedAlone(service: RegionalService): Promise<Figure[]> {
   const client = service.client(region, { ...PATIENT, place: region });
   await client.acquire(fresh('alone'), { maxHoldMs: 0 });
   const value = (performance.now() - from) / 1_000;
-  await client.close();
+  await client.close({ releaseLocks: true });
   service.network.heal();
   await service.serving(region);
   return [{ what: 'started in a region that is cut off: first regional grant', value, unit: 's', max: 20 }];

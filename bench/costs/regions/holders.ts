@@ -81,7 +81,7 @@ export class Holders {
   /** Call this when the locks are served again. */
   async end(what: string): Promise<Figure[]> {
     const [order, ...lost] = await Promise.all([this.endQueue(), ...this.held.map(countLost)]);
-    await Promise.all(this.clients.map((client) => client.close()));
+    await Promise.all(this.clients.map((client) => client.close({ releaseLocks: true })));
     const displaced = order.filter((waiter, position) => waiter !== position).length;
     return [
       ...KINDS.map((kind, i) => ({ what: `${what}: lost of ${kind.count} ${kind.what}`, value: lost[i] })),

@@ -25,7 +25,7 @@ async function agree(service: RegionalService): Promise<Figure[]> {
     });
     if (rejected.length !== clients.length - 1) wrong++;
   }
-  await Promise.all(clients.map((client) => client.close()));
+  await Promise.all(clients.map((client) => client.close({ releaseLocks: true })));
   return [
     {
       what: 'names requested in three regions that did not get exactly one holder',

@@ -16,4 +16,4 @@ def service() -> Iterator[Service]:
 def client(service: Service) -> Iterator[Holdfast]:
     with Holdfast(service.url, timeout=60) as opened:
         yield opened
-        opened.close(grace=0)
+        opened.close(grace=0, release_locks=True)

@@ -63,7 +63,7 @@ def scene(service: Service, monkeypatch: pytest.MonkeyPatch) -> Iterator[Scene]:
     thread.start()
     scene = Scene(service, loop)
     yield scene
-    scene.run(scene.client.close(grace=0))
+    scene.run(scene.client.close(grace=0, release_locks=True))
     loop.call_soon_threadsafe(loop.stop)
     thread.join()
     loop.close()

@@ -239,7 +239,7 @@ def test_an_adoption_that_may_have_happened_releases_only_its_new_token(
 
 def test_a_close_releases_a_session_with_one_request(client: Holdfast, service: Service) -> None:
     client.session().acquire("a")
-    client.close()
+    client.close(release_locks=True)
     service.next("session.end")
     assert service.requests["release"].empty()
 

@@ -3,14 +3,14 @@
 import pytest
 from scripted import PATIENCE, Service, in_background, until
 
-from holdfast import Holdfast, Lock, LockLostError, _limits
+from holdfast import BadRequestError, Holdfast, Lock, LockLostError, _limits
 
 
 def test_a_close_releases_locks_with_a_delay_before_their_session(client: Holdfast, service: Service) -> None:
     session = client.session()
     session.acquire("plain")
     session.acquire("delayed", lock_delay=60)
-    client.close()
+    client.close(release_locks=True)
     end, [release] = service.next("session.end"), service.requests["release"].queue
     assert release["name"] == "delayed" and release["id"] < end["id"]
 
@@ -24,11 +24,11 @@ def test_a_forced_release_ends_only_its_own_lock(client: Holdfast, service: Serv
     other.assert_held()
 
 
-def test_a_lock_in_use_and_its_session_outlast_a_close(client: Holdfast, service: Service) -> None:
+def test_a_block_and_its_session_outlast_a_close(client: Holdfast, service: Service) -> None:
     session = client.session(ttl=3)
     session.acquire("unused")
     with pytest.raises(LockLostError, match="closed"), session.lock("used"):
-        client.close(grace=0)
+        client.close(grace=0, release_locks=True)
         assert service.next("release")["name"] == "unused"
         service.next("acquire").socket.close()
         for _ in range(service.requests["session.keepalive"].qsize() + 2):
@@ -40,7 +40,23 @@ def test_a_lock_in_use_and_its_session_outlast_a_close(client: Holdfast, service
     until(lambda: not service.sockets)
 
 
-def test_a_session_in_use_keeps_all_its_locks_after_a_close(client: Holdfast, service: Service) -> None:
+def test_a_session_expires_after_a_close_once_its_block_has_ended(client: Holdfast, service: Service) -> None:
+    session = client.session(ttl=3)
+    session.acquire("forgotten")
+    with pytest.raises(LockLostError, match="closed"), session.lock("used"):
+        client.close(grace=0)
+    until(lambda: not service.sockets)
+    assert [one["name"] for one in service.requests["release"].queue] == ["used"]
+    assert service.requests["session.end"].empty()
+
+
+def test_the_options_of_a_close_must_agree(client: Holdfast) -> None:
+    with pytest.raises(BadRequestError, match="contradicts"):
+        client.close(release_locks=True, release=False)
+    client.acquire("a")
+
+
+def test_the_block_of_a_session_keeps_all_its_locks_after_a_close(client: Holdfast, service: Service) -> None:
     with pytest.raises(LockLostError, match="closed"), client.session(ttl=3) as session:
         session.acquire("delayed", lock_delay=60)
         client.close(grace=0)

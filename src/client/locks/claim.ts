@@ -32,7 +32,8 @@ export abstract class Claim implements Kept {
   deadline = 0;
   readonly isFiring: boolean;
   readonly isLeadership: boolean;
-  isInUse: boolean;
+  /** Whether the client runs the work under it: in `using`, `once` or a campaign. A close renews it until that ends. */
+  isInBlock: boolean;
   /** How many calls of `using` are working under the lock. */
   users = 0;
   mayBeDowngraded = false;
@@ -64,8 +65,7 @@ export abstract class Claim implements Kept {
     this.name = name;
     this.token = token;
     this.isFiring = params.firing !== '';
-    // A claim that is granted during a close may get no grace period at all.
-    this.isInUse = this.isFiring || keeper.closing !== undefined;
+    this.isInBlock = this.isFiring;
     this.isLeadership = params.standby;
     this.#releaseParams = this.isFiring ? FAILED : PLAIN_PARAMS;
     this.serial = keeper.add(this);
@@ -91,7 +91,7 @@ export abstract class Claim implements Kept {
     return this.#reason === 'closed';
   }
 
-  /** Whether it was lost only to a `close`, which still renews it while its holder finishes. */
+  /** Whether it was lost only to a `close`, and the service still holds it. */
   get #isInGrace(): boolean {
     return this.isLostToClose && !this.#release && this.keeper.closing!.covers(this);
   }
@@ -122,7 +122,6 @@ export abstract class Claim implements Kept {
   }
 
   get signal(): AbortSignal {
-    this.isInUse = true;
     return refresh(
       (this.#signal ??= lossSignal(() => (this.leftMs() === 0 && this.loss) || this.cancellation)),
     );

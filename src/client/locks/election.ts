@@ -25,13 +25,14 @@ export function elect(
   const win = async (): Promise<Leadership> => {
     const lock = (await acquire()) as HeldLock;
     let ended: AbortSignal | undefined;
-    // Created on demand, because checking a lock makes `close` wait for its holder.
+    // Created on demand, because `campaignCancel` is only known once a loop has begun.
     const get = (): AbortSignal => refresh((ended ??= endSignalOf(lock.claim, campaignCancel)));
     return Object.defineProperty(lock as Lock, 'ended', { get, configurable: true }) as Leadership;
   };
   return alsoIterable(win(), async function* (first) {
     campaignCancel = cancel;
     for (let leadership = await first; ; leadership = await win()) {
+      (leadership as Lock as HeldLock).claim.isInBlock = true;
       try {
         yield leadership;
       } finally {
@@ -52,7 +53,6 @@ function endSignalOf(claim: Claim, cancel: AbortSignal | undefined): AbortSignal
   });
   const notify = (): unknown => refresh(ended);
   const observer = { notify, aborted: notify };
-  claim.isInUse = true;
   if (!claim.isOver) onAbort(cancel, observer);
   claim.changed = () => {
     if (!claim.isOver) return;

@@ -20,7 +20,7 @@ export interface LockGroup extends ReadonlyArray<Lock>, AsyncDisposable {
 
 export function groupOf(locks: readonly Lock[]): LockGroup {
   let made: Checks | undefined;
-  // Created on demand, because checking a lock makes `close` wait for its holder.
+  // Created on demand, because they cost time at each renewal.
   const checks = (): Checks => (made ??= checksOf(locks as HeldLock[]));
   const release = (options?: ReleaseOptions) => allSettled(locks.map((lock) => lock.release(options)));
   const group: Omit<LockGroup, 'signal'> = Object.assign([...locks], {
@@ -55,7 +55,7 @@ function checksOf(locks: readonly HeldLock[]): Checks {
     ended ??= claim;
     if (!lost && claim.loss) (lost = claim).keeper.notifySoon({ notify });
   };
-  for (const { claim } of locks) changed(Object.assign(claim, { isInUse: true, changed }));
+  for (const { claim } of locks) changed(Object.assign(claim, { changed }));
   const findLoss = (): unknown => {
     if (!lost) held.first?.leftMs();
     return lost?.loss;

@@ -32,7 +32,6 @@ export class HeldLock implements Lock {
   }
 
   remainingMs(): number {
-    this.#claim.isInUse = true;
     const leftMs = this.#claim.leftMs();
     return this.#claim.cancellation ? 0 : leftMs;
   }
@@ -96,7 +95,6 @@ export class HeldLock implements Lock {
       warnOnce(`A lock has no event ${quote(event)}, only danger and contended. Its signal reports a loss.`);
     }
     const claim = this.#claim;
-    claim.isInUse = true;
     (claim.events ??= new EventTarget()).addEventListener(event, listener);
     if (event === 'contended' && !claim.isOver) claim.keeper.contended.listeners.add(this.name, claim);
   }
@@ -107,7 +105,6 @@ export class HeldLock implements Lock {
 
   /** Unlike `assertHeld`, it passes for a cancelled firing, whose work may need time to stop. */
   #assertNotOver(): void {
-    this.#claim.isInUse = true;
     if (this.#claim.leftMs() === 0) throw report(this.#claim);
   }
 

@@ -122,12 +122,7 @@ export class Locks {
         options:
           traceparent === undefined ? copy : ({ ...copy, [GROUP_TRACE]: traceparent } as MarkedOptions),
         acquire: (name, given) => this.acquire(name, given),
-        check: (lock) => {
-          const { claim } = lock as HeldLock;
-          // A group is granted with its last lock, so a close must also spare those that it got earlier.
-          if (this.#keeper.closing) claim.isInUse = true;
-          claim.throwIfOver();
-        },
+        check: (lock) => (lock as HeldLock).claim.throwIfOver(),
       });
     const telemetry = telemetryOf(this.#keeper, this.#defaults.tracer);
     return groupOf(

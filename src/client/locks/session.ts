@@ -39,7 +39,6 @@ export class Session extends Locks implements AsyncDisposable {
 
   /** Milliseconds for which the session can be trusted if no renewal succeeds. */
   remainingMs(): number {
-    this.#claim.isInUse = true;
     return this.#claim.leftMs();
   }
 

@@ -130,7 +130,7 @@ function checkNested({ lock, options: outer }: Use, options: AcquireOptions): vo
 async function run<T>(use: Use, keepMs: number, work: Work<T>): Promise<T> {
   const { lock } = use;
   const { claim } = lock;
-  claim.isInUse = true;
+  claim.isInBlock = true;
   claim.users++;
   let value: T;
   try {

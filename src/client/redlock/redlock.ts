@@ -9,6 +9,7 @@ import { brand } from '../brand.ts';
 import { inspect } from 'node:util';
 import { deadlineOf } from '../locks/deadline.ts';
 import { allSettled, groupOf } from '../locks/group.ts';
+import type { HeldLock } from '../locks/held-lock.ts';
 import { type Holdfast, type LockGroup, LockHeldError, UnavailableError } from '../index.ts';
 import { TIMEOUT_MS, TTL_MS_MIN } from '../limits.ts';
 import { acquireEmptyHanded, HOST } from '../contention/all-or-none.ts';
@@ -152,9 +153,9 @@ export default class Redlock extends EventEmitter {
     this.on('error', () => {});
   }
 
-  /** Closes the client. Locks stay held until their durations end. */
+  /** Closes the client. Locks stay held until their durations end, and those of `using` until their routines do. */
   quit(): Promise<void> {
-    return this.#holdfast.close({ release: false });
+    return this.#holdfast.close({ graceMs: 0 });
   }
 
   /** Acquires all resources or none, for `duration`: at most 86,400,000 ms. */
@@ -226,6 +227,7 @@ export default class Redlock extends EventEmitter {
       );
     }
     const [locks] = await this.#acquire(resources, duration, settings, Infinity);
+    for (const lock of locks) (lock as HeldLock).claim.isInBlock = true;
     const { signal } = locks;
     Object.defineProperty(signal, 'error', { get: () => signal.reason as Error | undefined });
     try {

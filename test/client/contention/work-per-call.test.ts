@@ -17,7 +17,7 @@ test.each(['end', 'close'])('a session and its locks take one request to %s', as
   const session = await settled(world, holdfast.session());
   const group = await settled(world, session.acquireAll(NAMES));
   requests.length = 0;
-  await settled(world, way === 'end' ? session.end() : holdfast.close());
+  await settled(world, way === 'end' ? session.end() : holdfast.close({ releaseLocks: true }));
   await expect(group.release()).rejects.toMatchObject({ code: 'lock_lost' });
   await stage.pass(1_000);
   expect(requests.map(({ op }) => op)).toEqual([Op.sessionEnd]);
@@ -27,7 +27,7 @@ test('closing starts no lock delay in a session', async () => {
   await using service = new FakeService();
   const client = service.client();
   await (await client.session()).acquire('lock', { lockDelayMs: 60_000 });
-  await client.close();
+  await client.close({ releaseLocks: true });
   expect(await service.client().tryAcquire('lock')).not.toBeNull();
 });
 

@@ -68,7 +68,7 @@ async function occupy(holdfast: Holdfast, name: string): Promise<() => Promise<v
     await lock.release();
     const { fencingToken } = await waiting;
     for await (const { holders } of watch) if (holders[0]?.fencingToken === fencingToken) break;
-    await holdfast.close();
+    await holdfast.close({ releaseLocks: true });
   };
 }
 

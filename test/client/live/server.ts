@@ -30,7 +30,7 @@ export class LiveServer {
   }
 
   async stop(): Promise<void> {
-    await Promise.all(this.clients.map((client) => client.close({ graceMs: 0 })));
+    await Promise.all(this.clients.map((client) => client.close({ graceMs: 0, releaseLocks: true })));
     await this.server?.kill();
     await this.folder?.remove();
   }

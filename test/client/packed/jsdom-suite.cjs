@@ -21,7 +21,7 @@ test.each([
     expect((await holdfast.get('größe')).holders[0].owner).toBe('é');
     expect((await holdfast.list({ prefix: 'jsdom' })).locks).toHaveLength(1);
     expect(await holdfast.using('other', {}, () => holdfast.tryAcquire('größe'))).toBeNull();
-    await holdfast.close();
+    await holdfast.close({ releaseLocks: true });
     expect(group.signal.aborted).toBe(true);
   },
   60_000,

@@ -116,3 +116,17 @@ test('the constructor takes one client, alone or in a list', () => {
     expect(() => new Redlock(clients as never)).toThrow('exactly one client of holdfast/client');
   }
 });
+
+test('quit() tells the routine of using to stop, and renews its locks until it has', async () => {
+  const [redlock, other] = [redlockOf(), live.client()];
+  let hasFinished = false;
+  const using = redlock.using(['quitting'], 3_000, async (signal) => {
+    await redlock.quit();
+    await expect(other.tryAcquire('quitting', { waitMs: 4_000 })).resolves.toBeNull();
+    expect(signal.aborted).toBe(true);
+    hasFinished = true;
+  });
+  await expect(using).rejects.toBeInstanceOf(ExecutionError);
+  expect(hasFinished).toBe(true);
+  await until(async () => !(await other.get('quitting')).held, EVENTUALLY);
+});

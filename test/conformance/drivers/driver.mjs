@@ -101,7 +101,7 @@ const OPS = {
   },
   forceRelease: (client, { name, reason, fencingToken }) =>
     client.forceRelease(name, { reason, fencingToken }),
-  close: (client, { release, graceMs }) => client.close({ release, graceMs }),
+  close: (client, { graceMs, releaseLocks, release }) => client.close({ graceMs, releaseLocks, release }),
   remaining: (held) => held.remainingMs(),
   assertHeld: (held) => held.assertHeld(),
   async leaveBlock(held) {

@@ -215,7 +215,8 @@ async def perform(command: Command) -> Any:
             return await call(command, target.force_release, command["name"], **options)
         case "close":
             grace = command["graceMs"] / 1000 if "graceMs" in command else None
-            await call(command, target.close, release=command.get("release", True), grace=grace)
+            options = options_of(command, release="release", release_locks="releaseLocks")
+            await call(command, target.close, grace=grace, **options)
         case "campaign":
             objects[command["id"]] = Campaign(target, command)
         case "work":

@@ -8,7 +8,7 @@ import { pause, startHoldfast } from '../../../harness/servers/holdfast.ts';
 import { holdfast } from '../../cli/command.ts';
 import { useFolder } from '../../folder.ts';
 import { type Client, Driver } from '../driver.ts';
-import { EVENTUALLY, namesBelow, scenario, stage, tapped, untilFree, untilQueued, WAIT } from '../stage.ts';
+import { EVENTUALLY, scenario, stage, tapped, untilFree, untilQueued, WAIT } from '../stage.ts';
 
 const HOUR_MS = 3_600_000;
 const PATIENTLY = { graceMs: HOUR_MS };
@@ -186,53 +186,34 @@ scenario('once: a close begins when the last firing has ended', async ({ client,
 scenario('once: a client finishes closing after work that outlasts the close', async ({ client, name }) => {
   const firing = await client.once(name, 'monday');
   await firing.started();
-  const [used] = [await client.acquire(`${name}/used`), await client.acquire(`${name}/unused`)];
+  const before = await client.acquire(`${name}/before`);
   await client.close({ graceMs: 0 });
-  await used.assertHeld();
+  await before.assertHeld();
+  const locks = [before, await client.acquire(`${name}/after`)];
   await firing.fail();
-  expect(await used.lost()).toBe('closed');
-  await untilFree(`${name}/unused`);
   await untilRecorded(name, 'failed');
-  expect((await stage.witness.get(`${name}/used`)).held).toBe(true);
-  await expect(used.release()).rejects.toMatchObject({ code: 'lock_lost', reason: 'closed' });
-  await untilFree(`${name}/used`);
+  for (const [i, one] of [`${name}/before`, `${name}/after`].entries()) {
+    expect(await locks[i].lost()).toBe('closed');
+    expect((await stage.witness.get(one)).held).toBe(true);
+    await expect(locks[i].release()).rejects.toMatchObject({ code: 'lock_lost', reason: 'closed' });
+    await untilFree(one);
+  }
 });
 
-scenario('once: what is granted during a close is in use, although nobody checks it', async (scene) => {
-  const { client, witness, name } = scene;
-  const [unused, single, inOldSession, inNewSession, ...inGroup] = namesBelow(name, 6);
+scenario('once: a close that releases locks does so after the last firing', async ({ client, name }) => {
   const firing = await client.once(name, 'monday');
   await firing.started();
-  const oldSession = await client.session();
-  const blocker = await witness.acquire(inGroup[1]);
-  const group = client.acquireAll(inGroup, WAIT);
-  await untilQueued(blocker.name, 1);
-  await client.acquire(unused);
-
-  await client.close({ graceMs: 0 });
-  await blocker.release();
-  const newSession = await client.session();
-  const locks = [
-    await group,
-    await client.acquire(single),
-    await oldSession.acquire(inOldSession),
-    await newSession.acquire(inNewSession),
-  ];
+  const lock = await client.acquire(`${name}/other`);
+  await client.close({ graceMs: 0, releaseLocks: true });
+  await lock.renew();
   await firing.finish();
-  await untilFree(unused);
-  // A wrong release would be sent together with the right one, but may be decided a moment later.
-  await pause(200);
-
-  const names = [...inGroup, single, inOldSession, inNewSession];
-  for (const one of names) expect(await witness.get(one)).toMatchObject({ name: one, held: true });
-  for (const held of [...locks, newSession])
-    await expect(held.release()).rejects.toMatchObject({ code: 'lock_lost', reason: 'closed' });
-  for (const one of names) await untilFree(one);
+  expect(await firing.ran).toBe(true);
+  await untilFree(`${name}/other`);
 });
 
 // The second rule: work that was told to stop has failed, whatever it returns.
 
-scenario('once: a close that leaves locks to expire is a loss', async ({ client, name }) => {
+scenario('once: a close that disconnects at once is a loss', async ({ client, name }) => {
   const firing = await client.once(name, 'monday');
   await firing.started();
   const closing = client.close({ release: false, ...PATIENTLY });

@@ -174,13 +174,25 @@ export class Invariants {
 
   private async close(): Promise<void> {
     const { cell, expected } = this;
+    // Without a server, nothing but their TTLs would end the locks and sessions that a plain close leaves.
+    const options = expected.fate === 'closed' ? { graceMs: 0 } : undefined;
     await cell.check('close takes half a second', () =>
-      expectEnd([new Call(cell.client.close())], ['ok'], FINISH_MS),
+      expectEnd([new Call(cell.client.close(options))], ['ok'], FINISH_MS),
     );
     await cell.check('calls fail with closed', () => expectEnd(this.unlimited, ['closed']));
-    if (expected.fate === 'closed')
+    if (expected.fate === 'closed') {
       await cell.check('locks signal their loss', () => this.expectLost('closed'));
+      await cell.check('locks stay held until their holders release them', () => this.releaseAfterClose());
+    }
     await cell.check('a closed client disconnects', () => until(() => cell.openLinks === 0));
+  }
+
+  private async releaseAfterClose(): Promise<void> {
+    const { cell, bystanders, work } = this;
+    for (const i of bystanders.keys())
+      expect((await cell.service.witness.get(cell.name(`bystander-${i}`))).held).toBe(true);
+    const releases = [...bystanders, ...(work.session ? [work.session] : [])].map((held) => held.release());
+    await Promise.allSettled(releases);
   }
 
   private async expectLost(reason: string): Promise<void> {

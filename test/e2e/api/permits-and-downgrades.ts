@@ -115,7 +115,8 @@ export const permitsAndDowngrades: Suite = (stage) => {
     ['HTTP', { transport: overHttp }],
   ])('the client downgrades the lock of a session over %s', async (path, options) => {
     await using holdfast = new Holdfast({ url: stage.server.url, ...options });
-    const lock = await (await holdfast.session()).acquire(`downgrade/session over ${path}`);
+    await using session = await holdfast.session();
+    const lock = await session.acquire(`downgrade/session over ${path}`);
     await lock.downgrade();
     expect(await holdfast.get(lock.name)).toMatchObject({ mode: 'shared', holders: [{ mode: 'shared' }] });
   });

@@ -41,7 +41,7 @@ it.each(releasesWith(FILE))('adopts the handles of %s', async (release) => {
   const handles = JSON.parse(await readFile(join(folder, 'handles.json'), 'utf8')) as current.LockHandle[];
   const server = await startHoldfast({ folder, args: ['--workers', '1'] });
   const client = new current.Holdfast({ url: server.url });
-  onTestFinished(() => client.close().finally(() => server.kill()));
+  onTestFinished(() => client.close({ releaseLocks: true }).finally(() => server.kill()));
 
   const [plain, pending] = await Promise.all(handles.map((handle) => client.adopt(handle)));
   expect([plain.fencingToken, pending.fencingToken]).toEqual(handles.map((one) => one.fencingToken));

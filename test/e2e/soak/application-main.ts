@@ -40,7 +40,7 @@ async function run({ kind, prefix, urls, key }: ApplicationOrder): Promise<strin
   await stopped;
   const lost = held.filter(({ signal }) => signal.aborted).length;
   if (lost > 0) errors.push(`${lost} of ${held.length} locks were lost`);
-  await client.close();
+  await client.close({ releaseLocks: true });
   return errors;
 }
 

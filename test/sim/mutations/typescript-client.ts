@@ -63,10 +63,26 @@ export const TYPESCRIPT_CLIENT_MUTATIONS: readonly Mutation[] = [
   {
     name: "the client's close releases a lock whose work still runs",
     file: 'src/client/locks/closing.ts',
-    find: ' || this.#byToken.has(lock.token);',
-    replace: ';',
+    find: 'else if (releaseLocks) for',
+    replace: 'else for',
+    tests: 'test/client/closing',
+    title: 'a lock that nobody checks',
+  },
+  {
+    name: "the client's close lets the lock of a running block expire",
+    file: 'src/client/locks/closing.ts',
+    find: 'return !isInBlock && !isReleased;',
+    replace: 'return !isReleased;',
     tests: 'test/client/closing',
     title: 'a block keeps its lock through close and a reconnect',
+  },
+  {
+    name: "the client's close renews a forgotten lock for ever",
+    file: 'src/client/locks/closing.ts',
+    find: 'this.#isLingering = true;',
+    replace: '',
+    tests: 'test/client/closing',
+    title: 'a lock that nobody checks',
   },
   {
     name: 'fenceRequests keeps the highest tokens in memory unless it gets a store',

@@ -145,12 +145,12 @@ class _Awaiting(Held):
 
         The cancellation of `once` sets it too.
         """
-        return _LostEvent(self._observed(), self._cancellation())
+        return _LostEvent(self._state, self._cancellation())
 
     @cached_property
     def ended(self) -> asyncio.Event:
         """Like `lost`, but also set just before a release, and by the `stop` of a campaign."""
-        return _EndedEvent(self._observed(), self._claims, self._stop)
+        return _EndedEvent(self._state, self._claims, self._stop)
 
     async def release(self, *, keep: Seconds | None = None) -> None:
         """Raises `LockLostError` if the lock was lost before. If it is cancelled, the release goes on.
@@ -514,20 +514,27 @@ class AsyncHoldfast(_Locks, BaseClient):
         """Ends all claims on a lock, or only one, and returns their number. It needs the `admin` right."""
         return int((await self._force_release(name, reason, fencing_token).run_async())["released"])
 
-    async def close(self, *, release: bool = True, grace: Seconds | None = None) -> None:
+    async def close(
+        self, *, grace: Seconds | None = None, release_locks: bool = False, release: bool = True
+    ) -> None:
         """Fails open calls, signals the loss of all locks, waits for their holders, and disconnects.
 
-        A lock that is still in use then is renewed until its holder releases it, or the process exits.
+        It never shortens a lock. That of a `with` block or a decorator is renewed until its work ends. Any
+        other that is still held is logged and left to expire with a full TTL, unless its holder releases it.
+        Only the options of the first call count.
 
         All that begins when the last running firing of `once` has ended. Until then, it only ends elections,
         leaderships and other calls of `once`. If the wait ends first, the client finishes closing after the
         firing.
 
-        release: if False, all locks that are still held after the wait are left to expire instead,
-            and running firings are lost too.
-        grace: the longest wait. By default 2 seconds for locks in use, and 0 without `release`.
+        grace: the longest wait. By default 2 seconds, or 0 without `release`.
+        release_locks: releases the locks and sessions that would be left to expire, even if their holders
+            are still working. Use it for a lock that is held for the life of the process, or in a test.
+            Unless you set `grace`, the wait is then only for blocks and firings.
+        release: if False, the client disconnects after the wait, so that even the locks of blocks expire.
+            Running firings are lost at once.
         """
-        for operation in self._close(release, grace, None):
+        for operation in self._close(release, release_locks, grace, None):
             await operation.run_async()
 
     async def __aenter__(self) -> Self:

@@ -292,9 +292,14 @@ class BaseClient(Acquirer):
             fields["fencingToken"] = fencing_token_of(fencing_token)
         return self._query("force", name, fields)
 
-    def _close(self, release: bool, grace: Seconds | None, blocked_thread: int | None) -> list[Operation]:
+    def _close(
+        self, release: bool, release_locks: bool, grace: Seconds | None, blocked_thread: int | None
+    ) -> list[Operation]:
         seconds = None if grace is None else seconds_of("grace", grace, 0, limits.GRACE_MAX)
-        arguments = boolean_of("release", release), seconds, blocked_thread
+        flags = boolean_of("release", release), boolean_of("release_locks", release_locks)
+        if release_locks and not release:
+            raise BadRequestError("release_locks=True contradicts release=False")
+        arguments = *flags, seconds, blocked_thread
         self._is_closed = True
         return [
             Operation(core.runtime, partial(in_task, partial(core.closing.close, *arguments)), None)

@@ -47,8 +47,6 @@ class Grant(NamedTuple):
 class GroupState(Protocol):
     """What a claim needs of the group that it was acquired with."""
 
-    is_observed: bool
-
     def set_deadline(self, claim: Claim, deadline: tuple[float, float] | None) -> None: ...
 
     def ended(self, claim: Claim) -> None: ...
@@ -62,13 +60,9 @@ class Claim:
     entry: Entry | None = None
     # Whether the claim ends when the program can no longer reach it.
     is_scoped = False
-    # Whether the holder has checked for a loss, and so may react to one.
-    is_observed = False
-    # Whether it was granted during a close. It may get no grace period at all, so it counts as in use.
-    is_late = False
     # Whether the holder is done with the claim, even if it was lost before.
     is_left = False
-    # A closed client goes on renewing a claim until its holder has stopped.
+    # Whether a close has signalled the loss, while the service still holds the claim for its holder.
     is_in_grace = False
     # For how long the service keeps the claim after the holder has left it.
     keep_ms = 0
@@ -207,9 +201,8 @@ class Claim:
         if self._endings:
             group.ended(self)
 
-    def is_in_use(self) -> bool:
-        is_observed = self.is_observed or bool(self.group and self.group.is_observed)
-        return is_observed or self.is_late or self.entry is not None
+    def is_in_block(self) -> bool:
+        return self.entry is not None
 
     def is_unwanted(self) -> bool:
         if self.is_left or (self.entry is not None and self.entry.is_over()):
@@ -226,7 +219,6 @@ class Claim:
 
     def start(self) -> None:
         """Starts renewing."""
-        self.is_late = self.keeper.is_closing
         self.keeper.held[self.token] = self
         if self.entry is not None:
             self.keeper.polled.add(self)
@@ -244,7 +236,7 @@ class Claim:
 
     def tick(self) -> None:
         """Afterwards the claim is either dropped or scheduled for a later time."""
-        moment, left = now(), self._time_to_keep()
+        moment, left = now(), self.time_to_keep()
         # Checked second, so that a claim which another thread has just left is not dropped unreleased.
         if self.is_unwanted():
             left = 0
@@ -312,6 +304,13 @@ class Claim:
             self._is_release_sent = True
             self._abandon()
 
+    def renew_last(self) -> None:
+        """Leaves the claim to expire with a full TTL, unless its longest hold is over."""
+        moment = now()
+        if moment < self._renew_until and self._renewal is None:
+            self._renew(moment + self._time_left())
+        self._renew_until = moment
+
     def stop(self) -> None:
         """Stops renewing."""
         self.is_in_grace = False
@@ -354,7 +353,7 @@ class Claim:
         if failure is None or failure.retryable:
             self._connection.abandon(self.release_request(), limits.RELEASE_RETRY)
 
-    def _time_to_keep(self) -> float:
+    def time_to_keep(self) -> float:
         return max(0.0, self._time_left()) if self.is_in_grace else self.remaining()
 
     async def _release(self) -> None:
@@ -468,7 +467,7 @@ class Claim:
 
     def _continue_with(self, call: Call) -> bool:
         """Takes over a renewal whose older copy has succeeded, unless the claim has one or needs none."""
-        moment, left = now(), self._time_to_keep()
+        moment, left = now(), self.time_to_keep()
         if (
             left == 0
             or self._renewal is not None
@@ -489,7 +488,7 @@ class Claim:
 
     def _renewed(self, call: Call, outcome: Outcome) -> None:
         # A response after the deadline does not revive the claim.
-        left = self._time_to_keep()
+        left = self.time_to_keep()
         if call.is_explicit:
             self._own_renewal = None
         else:

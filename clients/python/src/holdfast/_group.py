@@ -15,7 +15,6 @@ from ._session import BoundClaim
 class Group:
     """It has the checks of a `Claim`. Only the runtime's thread may create it or change its deadlines."""
 
-    is_observed = False
     # The first claim that has ended, and the first that was lost.
     _ended: Claim | None = None
     _lost: Claim | None = None

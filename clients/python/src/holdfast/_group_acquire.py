@@ -60,8 +60,6 @@ class GroupAcquiring:
         by_name = {claim.name: claim for claim in self._claims.values()}
         for claim in by_name.values():
             claim.keep_ms = self._params.keep_ms
-            # A group is granted with its last lock, so a close must also spare those that it got earlier.
-            claim.is_late = claim.keeper.is_closing
         return [by_name[name] for name in self._given]
 
     async def _with_wait(self) -> None:

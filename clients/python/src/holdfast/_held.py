@@ -104,12 +104,11 @@ class Held:
 
     def remaining(self) -> float:
         """Seconds for which the lock can be trusted without another renewal. 0 if it is not held."""
-        left = self._observed().remaining()
+        left = self._state.remaining()
         return 0.0 if is_stopped(self._cancellation()) else left
 
     def assert_held(self) -> None:
         """Raises `LockLostError` unless the lock can be trusted now, and its firing is not cancelled."""
-        self._observed()
         if is_stopped(self._cancellation()) and not self._is_lost():
             raise lost_error(self._claims[0].name, "cancelled")
         self._check()
@@ -124,10 +123,6 @@ class Held:
 
     def _is_lost(self) -> bool:
         return self._state.is_lost()
-
-    def _observed(self) -> Claim | Group:
-        self._state.is_observed = True
-        return self._state
 
     def _loss(self) -> LockLostError | None:
         is_lost = self._state.is_lost() and not all(claim.is_kept for claim in self._claims)

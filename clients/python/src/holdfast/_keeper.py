@@ -44,8 +44,6 @@ class Keeper[C: Kept]:
         # The claims of the running firings, with the threads that have called `once`.
         self.firings: dict[C, int] = {}
         self.has_no_firings = asyncio.Event()
-        # True from the first call of `close` on, also while running firings keep the connection open.
-        self.is_closing = False
         # How many claims are recording that their work is done. A closing client waits for them.
         self.finishing = 0
         # The least that the wall clock has been ahead of `now()` since the deadlines were computed.

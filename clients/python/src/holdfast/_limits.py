@@ -32,6 +32,8 @@ PROGRAM_BYTES_KEPT: Final = 12
 # How long a closing client waits for the holders of its locks.
 GRACE: Final = 2.0
 GRACE_MAX: Final = 86_400
+# The most locks that the warning of a close names.
+LOGGED_NAMES_MAX: Final = 20
 # Levels of tuples, lists and dataclasses in a value that becomes part of a lock's name.
 NAME_DEPTH_MAX: Final = 32
 # The objects in such a value that are searched for a set.

@@ -39,6 +39,8 @@ class SessionClaim(Claim):
 
     def stop(self) -> None:
         super().stop()
+        for claim in self.claims:
+            claim.is_in_grace = False
         self.keeper.polled.update(self.claims)
         for call in list(self.acquires):
             self._connection.finish(call, session_ended())
@@ -149,8 +151,8 @@ class BoundClaim(Claim):
     def linked(self) -> None:
         """The session's keep-alives report a forced release."""
 
-    def is_in_use(self) -> bool:
-        return super().is_in_use() or self.session.is_in_use()
+    def is_in_block(self) -> bool:
+        return super().is_in_block() or self.session.is_in_block()
 
     def is_ending(self) -> bool:
         return bool(self.session._endings) or super().is_ending()
@@ -166,7 +168,7 @@ class BoundClaim(Claim):
             self.session.lose(reason)
 
     def kept_alive(self, call: Call) -> None:
-        if self._time_to_keep() == 0:
+        if self.time_to_keep() == 0:
             return
         # A keep-alive that was sent before the grant may not have renewed this claim.
         if call.sent_at >= self._granted_at:

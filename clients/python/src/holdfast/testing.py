@@ -119,5 +119,6 @@ class HoldfastService:
     def _close_clients(self) -> None:
         # `AsyncHoldfast.close` would need the test's event loop, which may have ended.
         while self._clients:
-            for operation in self._clients.pop()._close(release=False, grace=0, blocked_thread=None):
+            client = self._clients.pop()
+            for operation in client._close(release=False, release_locks=False, grace=0, blocked_thread=None):
                 operation.run()

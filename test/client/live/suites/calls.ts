@@ -180,12 +180,12 @@ describe.each(services)('with %s', (_, service) => {
     await expect(holdfast.list({ limit: 0 })).rejects.toMatchObject({ code: 'bad_request' });
   });
 
-  test('close releases the held locks and notifies their holders', async () => {
+  test('close can release the held locks and notifies their holders', async () => {
     const holdfast = service.client();
     const lock = await holdfast.acquire('closed');
     const waiting = holdfast.acquire('closed', { waitMs: 60_000 }).catch((error: unknown) => error);
     await until(async () => (await holdfast.get('closed')).queueLength === 1, EVENTUALLY);
-    await holdfast.close();
+    await holdfast.close({ releaseLocks: true });
     expect(lock.signal.reason).toMatchObject({ reason: 'closed' });
     expect(await waiting).toMatchObject({ code: 'closed' });
     expect(await service.client().get('closed')).toMatchObject({ held: false, queueLength: 0 });

@@ -75,7 +75,7 @@ class Run extends Chance {
       const waits = this.outcomes.splice(0).sort().join();
       this.log.push(`${step} ${name}: ${result}; waits: ${waits}; ${await outcomeOf(() => states)}`);
     }
-    await this.client.close({ graceMs: 0 });
+    await this.client.close({ graceMs: 0, releaseLocks: true });
     return this.log;
   }
 

@@ -19,6 +19,7 @@ import (
 type command struct {
 	ID, Target                            int
 	Release, EarlyRelease                 *bool
+	ReleaseLocks                          bool
 	GraceMs, MaxHoldMs                    *time.Duration
 	Op, Name, Prefix, Reason              string
 	Owner                                 *string
@@ -166,6 +167,9 @@ func shutDown(client *holdfast.Client, c command) error {
 	}
 	if c.Release != nil && !*c.Release {
 		options = append(options, holdfast.LeaveLocks())
+	}
+	if c.ReleaseLocks {
+		options = append(options, holdfast.ReleaseLocks())
 	}
 	return client.Shutdown(options...)
 }

@@ -42,6 +42,7 @@ final class Campaign<T extends Held, E extends Exception> {
   /** Returns whether the leadership was lost. */
   private boolean winAndLead(CompletableFuture<?> stopped) throws E, InterruptedException {
     T leadership = win();
+    leadership.claims().forEach(claim -> claim.isInBlock = true);
     var watch = new InterruptWatch(leadership::signalEnd);
     boolean wasLost;
     try {

@@ -14,7 +14,7 @@ import java.util.function.BiConsumer;
  * <pre>
  * held ─► released or detached
  *   ├─ deadline, "lost" event, 410 ─► lost
- *   └─ the client closes ─► lost, but still renewed for as long as it is in use
+ *   └─ the client closes ─► lost, but held until its release or its expiry
  * </pre>
  *
  * Any thread may call {@link #msLeft}, {@link #error}, {@link #loss}, {@link #drop}, {@link
@@ -36,14 +36,8 @@ final class Claim {
 
   long fencingToken;
 
-  /** Whether the holder has ever asked if it still holds the claim. */
-  volatile boolean isObserved;
-
-  /** Whether a re-entrant lock holds the claim, and is sure to release it. */
+  /** Whether a campaign or a re-entrant lock holds it. A close renews it until its release. */
   volatile boolean isInBlock;
-
-  /** Whether it was granted during a close. It may get no grace period, so it counts as in use. */
-  volatile boolean isLate;
 
   /** Null unless the client has an observer. */
   volatile Report.Hold hold;
@@ -80,7 +74,6 @@ final class Claim {
     this.renewals = new Renewals(keeper, this, renewUntil);
     this.expiry = keeper.expiries.entry(() -> lose("expired"));
     this.acquirer = acquirer;
-    this.isLate = keeper.isClosing;
     this.locks = grant.name.isEmpty() ? new SessionLocks(connection) : null;
   }
 
@@ -161,20 +154,20 @@ final class Claim {
     observers.add(more);
   }
 
-  /** A try block can't be detected, so another thread is taken to be in one while it lives. */
-  boolean isInUse(Thread closer) {
-    return isInBlock
-        || grant.isFiring
-        || isObserved
-        || isLate
-        || (!acquirer.equals(closer) && acquirer.isAlive())
-        || (session != null && session.isInUse(closer));
+  /** Returns whether a block holds this lock, or one in this session. */
+  boolean hasBlock() {
+    return isInBlock || (locks != null && locks.hasBlock());
+  }
+
+  /** Returns whether only its holder can end it. A session with locks ends with the last one. */
+  boolean isLeftOver() {
+    return needsRelease && !isInBlock && (locks == null || locks.isEmpty());
   }
 
   /** Each signal wakes a thread, which for a large session would hold up the loop for seconds. */
   static void signalLosses(List<Claim> claims, String reason) {
     claims.forEach(claim -> claim.endWith(claim.endFor(reason)));
-    if (claims.stream().anyMatch(claim -> claim.isObserved)) {
+    if (!claims.isEmpty()) {
       Daemons.runDespiteFullHeap(() -> claims.forEach(Claim::signalObservers));
     }
   }
@@ -276,15 +269,27 @@ final class Claim {
     stopRenewing();
   }
 
-  /**
-   * Ends a claim that is not in use. A session waits for those of its locks that are. Otherwise its
-   * end releases its locks, unless that would start a lock delay.
-   */
-  void discardAtClose() {
-    boolean endsWithSession = session != null && !grant.hasLockDelay && !session.locks.isAwaited();
-    if (!endsWithSession && (locks == null || !locks.isAwaited())) {
-      discard();
+  /** A session without locks is left alone, because another process may use it. */
+  void endWithLastLock() {
+    if (locks != null && !locks.isEmpty()) {
+      locks.afterLastLock =
+          () -> {
+            if (deadline.msLeft() > 0) {
+              discard();
+            }
+          };
     }
+  }
+
+  /** Renews it for the last time, unless a block still needs it. */
+  void leaveToExpire() {
+    if (session == null && needsRelease && !hasBlock()) {
+      renewals.renewLast();
+    }
+  }
+
+  boolean needsRelease() {
+    return needsRelease;
   }
 
   /** A request that ends the claim is on its way, so it needs no other. */
@@ -422,7 +427,7 @@ final class Claim {
     if (group != null) {
       group.ended(this, isLost());
     }
-    if (isFirst && isObserved && !isLost()) {
+    if (isFirst && !isLost()) {
       observers.forEach(one -> one.ended.signal());
     }
     if (isFirst && hold != null) {

@@ -21,19 +21,10 @@ final class Claims {
   private volatile Claim ended;
   private volatile Claim lost;
 
-  private volatile boolean isObserved;
-
   Claims(List<Claim> all) {
     this.all = all;
     if (all.size() > 1) {
       all.get(0).keeper.connection.loop.post(this::index);
-    }
-  }
-
-  void observe() {
-    if (!isObserved) {
-      all.forEach(claim -> claim.isObserved = true);
-      isObserved = true;
     }
   }
 

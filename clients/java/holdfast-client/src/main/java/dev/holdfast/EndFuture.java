@@ -16,7 +16,6 @@ final class EndFuture extends DaemonFuture<Void> {
   }
 
   EndFuture observe() {
-    claims.observe();
     isWanted = true;
     if (isDone()) {
       complete(null);

@@ -55,14 +55,11 @@ final class GroupAcquiring {
   }
 
   LockGroup await() {
+    keeper.openGroups.incrementAndGet();
     try {
       acquireAll();
       List<Claim> claims =
           names.stream().map(name -> held.get(Collections.binarySearch(sorted, name))).toList();
-      // A group is granted with its last lock, so a close must also spare those that came earlier.
-      if (keeper.isClosing) {
-        claims.forEach(claim -> claim.isLate = true);
-      }
       // One lock may have been lost during the wait for another.
       Held.throwIfEnded(claims);
       return new LockGroup(claims);
@@ -76,6 +73,8 @@ final class GroupAcquiring {
     } catch (RuntimeException | Error e) {
       undo(e);
       throw e;
+    } finally {
+      keeper.openGroups.decrementAndGet();
     }
   }
 

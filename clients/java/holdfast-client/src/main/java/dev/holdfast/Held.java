@@ -29,7 +29,6 @@ public abstract class Held implements AutoCloseable {
    * affected. Keep a reference to a future that you combine with others, as with {@code anyOf}.
    */
   public CompletableFuture<LockLostException> lost() {
-    claims.observe();
     return observers.add();
   }
 
@@ -90,7 +89,6 @@ public abstract class Held implements AutoCloseable {
 
   /** Returns for how long it can be trusted without another renewal, or zero. */
   public Duration remaining() {
-    claims.observe();
     return Duration.ofMillis(claims.msLeft());
   }
 

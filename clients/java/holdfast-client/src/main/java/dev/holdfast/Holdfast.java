@@ -186,27 +186,23 @@ public final class Holdfast implements AutoCloseable {
   }
 
   /**
-   * Like {@link #close(Duration)} with two seconds, but waits only for locks that seem to be in
-   * use: a re-entrant lock holds it, the holder has checked for a loss, or the lock was acquired by
-   * another thread that is alive, or after this call began. The leases of {@link
-   * Lease#expectRelease} get five seconds.
+   * Like {@link #close(Duration)} with two seconds. The leases of {@link Lease#expectRelease} get
+   * five seconds.
    */
   @Override
   public void close() {
-    Thread closer = Thread.currentThread();
     keeper.close(
-        true,
-        Limits.GRACE_DEFAULT_MS,
-        Limits.LEASE_GRACE_DEFAULT_MS,
-        claim -> claim.isInUse(closer));
+        Keeper.Ending.EXPIRE, Limits.GRACE_DEFAULT_MS, Limits.LEASE_GRACE_DEFAULT_MS, _ -> true);
   }
 
   /**
    * Fails open calls, signals the loss of all locks and sessions, and gives their holders up to
-   * {@code grace} to release them. Then it releases those that are not {@linkplain #close() in
-   * use}. The others are renewed until their holders release them, which does not keep the JVM
-   * alive. It waits up to the client's timeout for releases of leases that the service has not
-   * confirmed yet.
+   * {@code grace} to release them. It waits up to the client's timeout for releases of leases that
+   * the service has not confirmed yet. Later calls only wait for the first one.
+   *
+   * <p>It never shortens a lock. That of a campaign or a {@link HoldfastLock} is renewed until its
+   * work ends. Any other that is still held is logged and left to expire with a full TTL, unless
+   * its holder releases it. None of them keeps the JVM alive.
    *
    * <p>All that begins when the last running firing of {@link LockRequest#once} has ended. Until
    * then, it only ends elections, leaderships and other calls of {@code once}. If {@code grace}
@@ -214,12 +210,33 @@ public final class Holdfast implements AutoCloseable {
    * a firing on the calling thread.
    */
   public void close(Duration grace) {
-    keeper.close(true, graceMsOf(grace), graceMsOf(grace), claim -> true);
+    keeper.close(Keeper.Ending.EXPIRE, graceMsOf(grace), graceMsOf(grace), _ -> true);
   }
 
-  /** Like {@link #close(Duration)}, but leaves all locks to expire. Holders can still release. */
+  /**
+   * Like {@link #close()}, but releases the locks and sessions that would be left to expire, even
+   * if their holders are still working, and does not wait for those holders. Use it for a lock that
+   * is held for the life of the process, or in a test.
+   */
+  public void closeReleasingLocks() {
+    keeper.close(
+        Keeper.Ending.RELEASE,
+        Limits.GRACE_DEFAULT_MS,
+        Limits.LEASE_GRACE_DEFAULT_MS,
+        claim -> claim.isInBlock || !claim.needsRelease());
+  }
+
+  /** Like {@link #closeReleasingLocks()}, but first gives all holders {@code grace} to release. */
+  public void closeReleasingLocks(Duration grace) {
+    keeper.close(Keeper.Ending.RELEASE, graceMsOf(grace), graceMsOf(grace), _ -> true);
+  }
+
+  /**
+   * Like {@link #close(Duration)}, but renews no lock after {@code grace}, so that even those of
+   * campaigns expire. Running firings are lost at once. Holders can still release.
+   */
   public void closeLeavingLocks(Duration grace) {
-    keeper.close(false, graceMsOf(grace), graceMsOf(grace), claim -> true);
+    keeper.close(Keeper.Ending.DISCONNECT, graceMsOf(grace), graceMsOf(grace), _ -> true);
   }
 
   @Override

@@ -6,8 +6,6 @@ import dev.holdfast.internal.Limits;
 import dev.holdfast.internal.Log;
 import java.lang.System.Logger.Level;
 import java.util.ArrayDeque;
-import java.util.ArrayList;
-import java.util.Collections;
 import java.util.LinkedHashMap;
 import java.util.LinkedHashSet;
 import java.util.List;
@@ -16,13 +14,25 @@ import java.util.Queue;
 import java.util.SequencedMap;
 import java.util.Set;
 import java.util.concurrent.ConcurrentLinkedQueue;
+import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.BooleanSupplier;
 import java.util.function.Function;
 import java.util.function.Predicate;
+import java.util.stream.Collectors;
 
 /** The claims and watches of a client, and the steps of closing it. It runs on the event loop. */
 final class Keeper implements Connection.Listener {
+  /** What a close does with the locks that are still held after the grace period. */
+  enum Ending {
+    /** Those of blocks are renewed, and the others are left to expire with a full TTL. */
+    EXPIRE,
+    /** Those of blocks are renewed, and the others are released. */
+    RELEASE,
+    /** None is renewed, and firings are not awaited. */
+    DISCONNECT
+  }
+
   final Connection connection;
   final Watches watches;
   final OpenLeases leases;
@@ -37,8 +47,8 @@ final class Keeper implements Connection.Listener {
   /** Whether {@link Claim#drop} was called since the last tick. */
   volatile boolean hasDropped;
 
-  /** True from the first call of {@link #close} on, also while firings keep the client open. */
-  volatile boolean isClosing;
+  /** The running acquires of groups. If a close fails one, its thread releases what it has got. */
+  final AtomicInteger openGroups = new AtomicInteger();
 
   /** The claims that are renewed, by token. */
   private final Map<String, Claim> claims = new LinkedHashMap<>();
@@ -50,6 +60,7 @@ final class Keeper implements Connection.Listener {
   private final SequencedMap<Outcome<Void>, Thread> closers = new LinkedHashMap<>();
 
   private boolean awaitsFirings;
+  private boolean isGraceOver;
   private boolean hasClosed;
 
   /** Null unless the client is closing. */
@@ -99,6 +110,9 @@ final class Keeper implements Connection.Listener {
   void remove(Claim claim) {
     if (firings.remove(claim) && awaitsFirings) {
       resumeClosing();
+    }
+    if (isGraceOver && claim.isInBlock && claim.session != null) {
+      claim.session.leaveToExpire();
     }
     if (claims.remove(claim.grant.token, claim) && hasClosed && claims.isEmpty()) {
       // This was the last claim that outlasted the close.
@@ -191,8 +205,7 @@ final class Keeper implements Connection.Listener {
   }
 
   /** Runs on the caller's thread. A second close waits for the first. */
-  void close(boolean release, long graceMs, long leaseGraceMs, Predicate<Claim> isAwaited) {
-    isClosing = true;
+  void close(Ending ending, long graceMs, long leaseGraceMs, Predicate<Claim> isAwaited) {
     Thread closer = Thread.currentThread();
     long graceUntil = EventLoop.now() + graceMs;
     long leasesUntil = EventLoop.now() + leaseGraceMs;
@@ -210,13 +223,13 @@ final class Keeper implements Connection.Listener {
           } else if (closingStep == null) {
             Runnable last =
                 () -> {
-                  // A closer that has returned may have gone back to work under its locks.
+                  // A closer that has returned may have gone back to work under its leases.
                   Thread waiting = closers.isEmpty() ? null : closers.firstEntry().getValue();
-                  endClaims(release, waiting);
+                  endClaims(ending);
                   awaitLeases(waiting, leasesUntil);
                 };
-            Runnable next = () -> awaitHolders(graceUntil, isAwaited, last);
-            if (release && !firings.isEmpty()) {
+            Runnable next = () -> awaitHolders(ending, graceUntil, isAwaited, last);
+            if (ending != Ending.DISCONNECT && !firings.isEmpty()) {
               awaitFirings(graceUntil, next);
             } else {
               next.run();
@@ -260,10 +273,10 @@ final class Keeper implements Connection.Listener {
   }
 
   /** Lets closers return although firings run. None waits for a firing on its own thread. */
-  private void dismissClosers(boolean isGraceOver) {
+  private void dismissClosers(boolean isTimeUp) {
     for (var closed : List.copyOf(closers.keySet())) {
       Thread closer = closers.get(closed);
-      if (isGraceOver || firings.stream().allMatch(claim -> claim.acquirer.equals(closer))) {
+      if (isTimeUp || firings.stream().allMatch(claim -> claim.acquirer.equals(closer))) {
         firings.stream().filter(claim -> claim.msLeft() > 0).forEach(Keeper::warnOfFiring);
         closed.settle(null, null);
         closers.remove(closed);
@@ -279,37 +292,60 @@ final class Keeper implements Connection.Listener {
             + " is still running. If the JVM exits first, its firing can run again");
   }
 
-  private void awaitHolders(long giveUpAt, Predicate<Claim> isAwaited, Runnable next) {
+  private void awaitHolders(
+      Ending ending, long giveUpAt, Predicate<Claim> isAwaited, Runnable next) {
     List<Claim> all = List.copyOf(claims.values());
     Queue<Claim> awaited = new ArrayDeque<>(all.stream().filter(isAwaited).toList());
+    if (ending != Ending.DISCONNECT) {
+      all.forEach(Claim::endWithLastLock);
+    }
     Claim.signalLosses(all, "closed");
     connection.beginClosing();
     poll(() -> anyLeft(awaited, this::isRenewing), giveUpAt, next);
   }
 
-  /** A claim that is in use stays, because releasing it would let a second holder start. */
-  private void endClaims(boolean release, Thread closer) {
+  private void endClaims(Ending ending) {
     // The newest come first, so a session ends after its locks.
-    List<Claim> all = new ArrayList<>(claims.values());
-    Collections.reverse(all);
-    if (!release) {
+    List<Claim> all = List.copyOf(claims.values()).reversed();
+    if (ending == Ending.DISCONNECT) {
       all.forEach(Claim::stopRenewing);
-      return;
+    } else if (ending == Ending.RELEASE) {
+      releaseLeftOver(all);
+    } else {
+      all.forEach(Claim::leaveToExpire);
     }
-    Set<Claim> unused = new LinkedHashSet<>(all);
-    unused.removeIf(claim -> claim.isInUse(closer));
+    isGraceOver = true;
+  }
+
+  private static void releaseLeftOver(List<Claim> all) {
+    Set<Claim> needed = all.stream().filter(Claim::hasBlock).collect(Collectors.toSet());
     for (Claim claim : all) {
-      if (!unused.contains(claim) && unused.contains(claim.session)) {
-        claim.session.locks.afterLastLock = claim.session::discard;
+      // The end of a session releases all its locks with one request, but starts their lock delays.
+      boolean isCovered =
+          claim.session != null && !claim.grant.hasLockDelay && !needed.contains(claim.session);
+      if (claim.needsRelease() && !needed.contains(claim) && !isCovered) {
+        claim.discard();
       }
     }
-    unused.forEach(Claim::discardAtClose);
-    if (!claims.isEmpty()) {
-      Log.write(
-          Level.WARNING,
-          "The client closes, but renews locks or sessions that are in use until their release: "
-              + claims.size());
+  }
+
+  private void warnOfLeftOver() {
+    List<Claim> left = claims.values().stream().filter(Claim::isLeftOver).toList();
+    if (left.isEmpty()) {
+      return;
     }
+    String names =
+        left.stream()
+            .limit(Limits.LOGGED_NAMES_MAX)
+            .map(claim -> claim.locks == null ? Json.write(claim.grant.name) : "a session")
+            .collect(Collectors.joining(", "));
+    int more = left.size() - Limits.LOGGED_NAMES_MAX;
+    Log.write(
+        Level.WARNING,
+        "The client has closed, and these locks are left to expire: "
+            + names
+            + (more > 0 ? " and " + more + " more" : "")
+            + ". Release them first, or call closeReleasingLocks");
   }
 
   private void awaitLeases(Thread closer, long giveUpAt) {
@@ -334,12 +370,15 @@ final class Keeper implements Connection.Listener {
   }
 
   private boolean needsFlush(long until) {
-    return EventLoop.now() < until ? connection.hasCalls() : connection.early.areAwaited();
+    return EventLoop.now() < until
+        ? connection.hasCalls() || openGroups.get() > 0
+        : connection.early.areAwaited();
   }
 
   private void finishClosing() {
     if (!hasClosed) {
       leases.warn("the client closes");
+      warnOfLeftOver();
     }
     if (claims.isEmpty()) {
       connection.close();

@@ -41,6 +41,9 @@ final class Renewals {
   private volatile HoldfastException failure;
   private boolean isStopped;
 
+  /** Whether a close has left the claim to expire. */
+  private boolean hasSentLast;
+
   Renewals(Keeper keeper, Claim claim, Moment until) {
     this.connection = keeper.connection;
     this.claim = claim;
@@ -91,6 +94,12 @@ final class Renewals {
     }
   }
 
+  /** Leaves the claim to expire with a full TTL, unless its longest hold is over. */
+  void renewLast() {
+    renew();
+    hasSentLast = true;
+  }
+
   void stop() {
     isStopped = true;
     next.cancel();
@@ -133,7 +142,7 @@ final class Renewals {
    */
   private boolean makeAutomatic(Call call) {
     long leftMs = claim.deadline().msLeft();
-    if (isStopped || automatic != null || until.msLeft() <= 0 || leftMs <= 0) {
+    if (isStopped || hasSentLast || automatic != null || until.msLeft() <= 0 || leftMs <= 0) {
       return false;
     }
     call.fields = Map.of();

@@ -43,8 +43,12 @@ final class SessionLocks {
     this.connection = connection;
   }
 
-  boolean isAwaited() {
-    return afterLastLock != null;
+  boolean isEmpty() {
+    return all.isEmpty();
+  }
+
+  boolean hasBlock() {
+    return all.stream().anyMatch(lock -> lock.isInBlock);
   }
 
   void add(Claim lock) {
@@ -63,7 +67,7 @@ final class SessionLocks {
     grantedAt.remove(lock);
     suspects.remove(lock);
     unverified.remove(lock);
-    if (all.isEmpty() && isAwaited()) {
+    if (all.isEmpty() && afterLastLock != null) {
       Runnable end = afterLastLock;
       afterLastLock = null;
       end.run();

@@ -7,6 +7,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import dev.holdfast.ScriptedServer.Request;
 import java.time.Duration;
 import java.util.List;
+import java.util.concurrent.CompletableFuture;
 import org.junit.jupiter.api.Test;
 
 /** Many calls that share a name or a session. */
@@ -107,18 +108,29 @@ class CrowdsTest extends Scripted {
     var session = session();
     var delayed = granted(HOUR_MS, session.lock("a").lockDelay(Duration.ofMinutes(1))::acquire);
     granted(HOUR_MS, session.lock("b")::acquire);
-    run(() -> client.close(Duration.ZERO));
+    run(client::closeReleasingLocks);
     assertEquals(delayed.lockToken(), server.next("release").token());
     server.next("session.end");
   }
 
   @Test
-  void aSessionOutlastsTheCloseUntilItsLastLockInUseIsReleased() throws Exception {
+  void aSessionOutlastsTheCloseUntilItsLastBlockHasEnded() throws Exception {
     var session = session();
-    var used = granted(HOUR_MS, session.lock("a")::acquire);
+    var elected = new CompletableFuture<HeldLock>();
+    var mayResign = new CompletableFuture<Void>();
+    call(() -> {
+      session
+          .lock("a")
+          .campaign(leadership -> {
+            elected.complete(leadership);
+            mayResign.join();
+          });
+      return null;
+    });
+    server.next("acquire").grant(HOUR_MS);
+    var used = elected.get();
     var unused = granted(HOUR_MS, session.lock("b")::acquire);
-    used.assertHeld();
-    var closing = run(() -> client.close(Duration.ZERO));
+    var closing = run(() -> client.closeReleasingLocks(Duration.ZERO));
     var release = server.next("release");
     assertEquals(unused.lockToken(), release.token());
     release.respond(204);
@@ -126,7 +138,7 @@ class CrowdsTest extends Scripted {
     release.socket().close();
     var keepAlive = server.next("session.keepalive");
     keepAlive.send(keepAlive.responseOf(200, ",'ttlMs':60000,'expiresInMs':60000,'forced':[]"));
-    run(() -> assertThrows(LockLostException.class, used::release));
+    mayResign.complete(null);
     assertEquals(used.lockToken(), server.next("release").token());
     server.next("session.end").respond(204);
     while (keepAlive.socket().isOpen()) {

@@ -121,7 +121,7 @@ class ThreadsTest extends Scripted {
   }
 
   @Test
-  void closeLeavesTheLockOfAnotherThreadThatNeverChecksItsLock() throws Exception {
+  void closeLeavesALockOfItsOwnThreadThatWasNeverChecked() throws Exception {
     var granting =
         call(() -> {
           server.next("acquire").grant(HOUR_MS);
@@ -130,8 +130,9 @@ class ThreadsTest extends Scripted {
     var lock = client.lock("a").acquire();
     granting.result();
     long startedAt = EventLoop.now();
-    run(client::close).result();
+    client.close();
     assertTrue(EventLoop.now() - startedAt >= 2_000);
+    server.next("renew").grant(HOUR_MS);
     var keeping = run(() -> lock.keep(HOUR));
     server.next("renew").grant(HOUR_MS);
     keeping.result();

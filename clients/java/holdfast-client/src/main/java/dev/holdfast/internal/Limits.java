@@ -131,6 +131,9 @@ public final class Limits {
   /** How long holders have by default to release their locks when the client closes. */
   public static final long GRACE_DEFAULT_MS = 2_000;
 
+  /** The most locks that the warning of a close names. */
+  public static final int LOGGED_NAMES_MAX = 20;
+
   /** How long a closing client waits by default for the holders of leases, such as jobs. */
   public static final long LEASE_GRACE_DEFAULT_MS = 5_000;
 

@@ -173,6 +173,10 @@ public final class Driver {
   private void close(Holdfast client) {
     if (Objects.equals(command.get("release"), false)) {
       client.closeLeavingLocks(duration("graceMs"));
+    } else if (has("releaseLocks") && has("graceMs")) {
+      client.closeReleasingLocks(duration("graceMs"));
+    } else if (has("releaseLocks")) {
+      client.closeReleasingLocks();
     } else if (has("graceMs")) {
       client.close(duration("graceMs"));
     } else {
