@@ -1,5 +1,4 @@
 /** One of several driver processes. run.ts starts it. */
-import { trustAuthority } from '../src/cli/client/trust.ts';
 import { ignoreOutputErrors } from '../src/cli/exit.ts';
 import { newEngine } from './engine.ts';
 import type { Second } from './results/timeline.ts';
@@ -15,7 +14,6 @@ function send(message: FromChild, done = (): void => {}): void {
 }
 
 async function run(settings: LoadSettings): Promise<FromChild> {
-  trustAuthority(undefined);
   const writer = settings.areNamesShared ? new ClaimEventWriter() : undefined;
   const onSecond = (second: Second, open: number, errors: number): void =>
     send({ type: 'second', second, open, errors });

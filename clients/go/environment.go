@@ -1,23 +1,35 @@
 package holdfast
 
 import (
+	"bytes"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/base64"
 	"errors"
+	"fmt"
+	"io"
+	"log/slog"
 	"os"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 )
 
 const (
 	inlinePrefix       = "base64:"
-	allowedAuthorities = "allowed: a PEM file, its text, or " + inlinePrefix + " and a certificate in base64"
+	allowedAuthorities = "allowed: a PEM file, its text, or " + inlinePrefix + " and the file in base64"
+	// The bundle of all public authorities has about 200 KB.
+	fileBytesMax = 4_194_304
 )
 
-// Unlike pem.Decode, this skips no block, such as one after a byte order mark.
-var pemBlocks = regexp.MustCompile(`-----BEGIN CERTIFICATE-----([^-]+)-----END CERTIFICATE-----`)
+var (
+	// Unlike pem.Decode, this finds a block that is indented or on one line, and skips none.
+	pemBodies = regexp.MustCompile(`-----BEGIN (?:X509 |TRUSTED )?CERTIFICATE-----([^-]*)`)
+	// Line ends, also as the escape \n, indentation, quotes and padding.
+	notBase64 = regexp.MustCompile(`\\[rnt]|[^A-Za-z0-9+/]`)
+	apiKeys   = regexp.MustCompile(`\bhf_[\w-]+`)
+)
 
 // FromEnv returns a client that is configured like the commands: by HOLDFAST_URL, HOLDFAST_API_KEY,
 // HOLDFAST_CLUSTER_ID and HOLDFAST_CA. This client alone trusts that authority, besides the system's. An option
@@ -26,8 +38,15 @@ func FromEnv(options ...Option) (*Client, error) {
 	return newClient(append(slices.Clone(options), withEnvironment))
 }
 
-// withEnvironment fills in what the other options have left out.
+// withEnvironment fills in what the other options have left out. The rules of all languages are the cases in
+// test/conformance/variables.json.
 func withEnvironment(s *settings) error {
+	if s.key == nil {
+		s.keyHint = " The key in HOLDFAST_API_KEY was rejected."
+		if variable("HOLDFAST_API_KEY") == "" {
+			s.keyHint = " HOLDFAST_API_KEY is not set."
+		}
+	}
 	for _, v := range []struct {
 		name    string
 		isGiven bool
@@ -37,59 +56,97 @@ func withEnvironment(s *settings) error {
 		{"HOLDFAST_API_KEY", s.key != nil, WithAPIKey},
 		{"HOLDFAST_CLUSTER_ID", s.clusterID != "", WithClusterID},
 	} {
-		if value := strings.TrimSpace(os.Getenv(v.name)); value != "" && !v.isGiven {
+		if value := variable(v.name); value != "" && !v.isGiven {
 			if err, isInvalid := errors.AsType[*Error](v.option(value)(s)); isInvalid {
-				return badRequest("%s is invalid: %s", v.name, err.Message)
+				return invalidVariable("%s is invalid: %s", v.name, err.Message)
 			}
 		}
 	}
 	if len(s.urls) == 0 {
 		return badRequest("HOLDFAST_URL is not set; example: http://127.0.0.1:7420")
 	}
-	if value := strings.TrimSpace(os.Getenv("HOLDFAST_CA")); value != "" && s.tls == nil {
+	if value := variable("HOLDFAST_CA"); value != "" && s.tls == nil {
 		return s.alsoTrust(value)
 	}
 	return nil
 }
 
+func variable(name string) string {
+	// A value that was read from a file may begin with a byte order mark.
+	return strings.TrimSpace(strings.TrimPrefix(os.Getenv(name), "\ufeff"))
+}
+
+// invalidVariable does not show an API key, which may be in the wrong variable.
+func invalidVariable(format string, args ...any) error {
+	return badRequest("%s", apiKeys.ReplaceAllString(fmt.Sprintf(format, args...), "hf_..."))
+}
+
 func (s *settings) alsoTrust(value string) error {
-	blocks, err := certificatesIn(value)
+	content, err := contentOf(value)
 	if err != nil {
-		return err
+		return invalidVariable("the file of HOLDFAST_CA can't be read: %v; %s", err, allowedAuthorities)
 	}
 	roots, err := x509.SystemCertPool()
 	if err != nil {
 		return badRequest("the system's certificate authorities can't be read: %v", err)
 	}
-	for _, block := range blocks {
-		der, notBase64 := base64.StdEncoding.DecodeString(strings.Join(strings.Fields(block), ""))
-		certificate, notCertificate := x509.ParseCertificate(der)
-		if notBase64 != nil || notCertificate != nil {
-			return badRequest("HOLDFAST_CA has a damaged certificate; %s", allowedAuthorities)
+	blocks := blocksIn(content)
+	var skipped []string
+	for i, der := range blocks {
+		// This also rejects OpenSSL's trust settings after a certificate, which may forbid its use.
+		if certificate, err := x509.ParseCertificate(der); err == nil {
+			roots.AddCert(certificate)
+		} else {
+			skipped = append(skipped, strconv.Itoa(i+1))
 		}
-		roots.AddCert(certificate)
+	}
+	if len(skipped) == len(blocks) {
+		return badRequest("HOLDFAST_CA has no certificate that can be parsed; %s", allowedAuthorities)
+	}
+	if skipped != nil {
+		const format = "HOLDFAST_CA: skipped what can't be parsed: certificate %s of %d"
+		s.log.add(slog.LevelWarn, fmt.Sprintf(format, strings.Join(skipped, ", "), len(blocks)))
 	}
 	s.tls = &tls.Config{RootCAs: roots}
 	return nil
 }
 
-// certificatesIn returns each certificate in base64.
-func certificatesIn(value string) (blocks []string, err error) {
-	if block, isInline := strings.CutPrefix(value, inlinePrefix); isInline {
-		return []string{block}, nil
+func contentOf(value string) ([]byte, error) {
+	if text, isInline := strings.CutPrefix(value, inlinePrefix); isInline {
+		return decodeBase64(text), nil
 	}
-	if !strings.Contains(value, "-----BEGIN") {
-		file, err := os.ReadFile(value)
-		if err != nil {
-			return nil, badRequest("the file of HOLDFAST_CA can't be read: %v", err)
-		}
-		value = string(file)
+	if strings.Contains(value, "-----BEGIN") {
+		return []byte(value), nil
 	}
-	for _, match := range pemBlocks.FindAllStringSubmatch(value, -1) {
-		blocks = append(blocks, match[1])
+	file, err := os.Open(value)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	content, err := io.ReadAll(io.LimitReader(file, fileBytesMax+1))
+	if len(content) > fileBytesMax {
+		return nil, fmt.Errorf("it has more than %d bytes", fileBytesMax)
+	}
+	return content, err
+}
+
+// blocksIn returns each certificate in DER. A file without PEM may be one such certificate.
+func blocksIn(content []byte) (blocks [][]byte) {
+	// UTF-16 is ASCII with zero bytes.
+	for _, match := range pemBodies.FindAllSubmatch(bytes.ReplaceAll(content, []byte{0}, nil), -1) {
+		blocks = append(blocks, decodeBase64(string(match[1])))
 	}
 	if blocks == nil {
-		return nil, badRequest("HOLDFAST_CA has no certificate in ASCII; %s", allowedAuthorities)
+		return [][]byte{content}
 	}
-	return blocks, nil
+	return blocks
+}
+
+// decodeBase64 returns nothing, which is no certificate, if the text is damaged.
+func decodeBase64(text string) []byte {
+	decoded, err := base64.RawStdEncoding.DecodeString(notBase64.ReplaceAllString(text, ""))
+	if err != nil {
+		return nil
+	}
+	return decoded
 }

@@ -70,7 +70,11 @@ func (s *settings) shakeHands(ctx context.Context, server string, ip net.IPAddr,
 		Subprotocols: protocols,
 	})
 	if err != nil && response != nil && response.Body != nil {
-		return handshake{rejection: rejectionOf(server, response), status: response.StatusCode}, nil
+		rejection := rejectionOf(server, response)
+		if rejection.Code == "unauthenticated" {
+			rejection.Message += s.keyHint
+		}
+		return handshake{rejection: rejection, status: response.StatusCode}, nil
 	}
 	return handshake{address: ip.String(), socket: socket}, err
 }

@@ -1,6 +1,7 @@
 package holdfast
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -9,6 +10,7 @@ import (
 	"net/http"
 	"net/url"
 	"regexp"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -155,6 +157,7 @@ type settings struct {
 	clusterID     string   // empty unless it is pinned
 	key           func(context.Context) (string, error)
 	keyCanChange  bool
+	keyHint       string // is added to a 401 if the key is the environment's
 	tls           *tls.Config
 	timeout       time.Duration
 	log           logQueue
@@ -305,7 +308,7 @@ func socketURLOf(given string) (string, error) {
 	if err == nil && parsed.User != nil {
 		return "", badRequest("the URL must not have credentials (user name, password): use WithAPIKey")
 	}
-	if err == nil && parsed.Hostname() != "" && !strings.Contains(parsed.Host, ",") && parsed.RawQuery == "" {
+	if err == nil && hasAddress(parsed) && !strings.ContainsAny(given, " ?") {
 		schemes := map[string]string{"http": "ws", "https": "wss", "ws": "ws", "wss": "wss"}
 		if scheme := schemes[parsed.Scheme]; scheme != "" {
 			prefix := strings.TrimSuffix(strings.TrimRight(parsed.EscapedPath(), "/"), "/v1/ws")
@@ -314,6 +317,11 @@ func socketURLOf(given string) (string, error) {
 	}
 	shown := secretsOfURL.ReplaceAllString(given, "...")
 	return "", badRequest("the URL must be like http://127.0.0.1:7420, not %q", shown)
+}
+
+func hasAddress(u *url.URL) bool {
+	port, err := strconv.ParseUint(cmp.Or(u.Port(), "80"), 10, 16)
+	return err == nil && port > 0 && u.Hostname() != "" && !strings.Contains(u.Host, ",")
 }
 
 func headerValueOf(what, key string) (string, *Error) {

@@ -1,8 +1,8 @@
 /** The three machines of docs/operating/deploy.md, with default settings, each on a host of its own. */
 import { appendFileSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { getCACertificates, setDefaultCACertificates } from 'node:tls';
 import { Agent, fetch } from 'undici';
-import { trustAuthority } from '../../src/cli/client/trust.ts';
 import { variablesText } from '../../src/cli/cluster/variables.ts';
 import { MACHINES } from '../guide.ts';
 import { until } from '../patience.ts';
@@ -51,7 +51,7 @@ export async function installMachines(
   const lines = variablesText({ HOLDFAST_FRONT: TEST_FRONT, HOLDFAST_LOG: 'json', ...settings });
   for (const machine of MACHINES) appendFileSync(`prod/m${machine}/holdfast.env`, lines);
   await Promise.all(MACHINES.map((one) => shellOn(hosts, one, `holdfast cluster install prod/m${one}`)));
-  trustAuthority('prod/ca.crt');
+  setDefaultCACertificates([...getCACertificates(), readFileSync('prod/ca.crt', 'utf8')]);
   return /hf_\S+/.exec(readFileSync('prod/admin.env', 'utf8'))![0];
 }
 

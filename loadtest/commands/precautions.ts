@@ -1,5 +1,6 @@
 /** What precedes the load on a cluster that may be in use. */
 import { quoted } from '../../src/cli/client/text.ts';
+import { keyHintOf } from '../../src/client/environment.ts';
 import { CommandError, Exit } from '../../src/cli/exit.ts';
 import type { Drive } from '../drive.ts';
 import { poolsOf, sizeOfPools } from '../pools.ts';
@@ -53,7 +54,11 @@ async function callerAt(server: Server): Promise<Partial<Caller>> {
   // A rate limit or overload is for the run to report.
   if (status === 200 || status === 429 || status === 503) return fieldsOf<Caller>(text);
   const exitCode = status === 401 || status === 403 ? Exit.forbidden : Exit.unavailable;
-  throw new CommandError(exitCode, `${server.url}/v1/caller responded with ${rejectionText(status, text)}`);
+  const hint = status === 401 ? ` ${keyHintOf('HOLDFAST_API_KEY or --api-key', server.apiKey)}` : '';
+  throw new CommandError(
+    exitCode,
+    `${server.url}/v1/caller responded with ${rejectionText(status, text)}${hint}`,
+  );
 }
 
 /** Says what a run will send. */

@@ -67,10 +67,10 @@ async function scrape(server: Server): Promise<{ id: string; page: string; isEmb
   if (status === 403) throw new Error('the API key lacks the right "read"');
   if (status !== 200) throw new Error(`/metrics responded with ${rejectionText(status, text)}`);
   // The metrics don't name their process, but its request ids share a prefix, unless a proxy supplies them.
-  const prefix = /^([\w-]{8})-\w+$/.exec(headers.get('x-request-id') ?? '')?.[1];
+  const prefix = /^([\w-]{8})-\w+$/.exec(String(headers['x-request-id']))?.[1];
   const traits = ['process_start_time_seconds', 'holdfast_slots_owned'];
   const id = prefix ?? traits.flatMap((name) => [...valuesOf(text, name).values()]).join('-');
-  return { id, page: text, isEmbedded: headers.get('holdfast-storage') === 'embedded' };
+  return { id, page: text, isEmbedded: headers['holdfast-storage'] === 'embedded' };
 }
 
 export function delaysOf(id: string, before: string, after: string): ProcessDelays {

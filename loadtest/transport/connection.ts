@@ -12,7 +12,7 @@ import { connect as connectWithTls } from 'node:tls';
 import { causeText } from '../../src/cli/client/service.ts';
 import { BINARY, TEXT } from '../../src/protocol/masked-header.ts';
 import { openTunnel, proxyFor } from '../../src/client/transport/node/forward-proxy.ts';
-import { headersOf, rejectionText, type Server } from './target.ts';
+import { headersOf, rejectionText, type Server, tlsOptions } from './target.ts';
 import { ROUTED_SUBPROTOCOL } from '../../src/protocol/subprotocols.ts';
 import type { LoadSettings } from '../settings.ts';
 
@@ -135,7 +135,7 @@ export class Connection {
     const request = handshake(this.url, key, this.offered, headersOf(this.server));
     const proxy = proxyFor(this.url);
     if (proxy === undefined) return this.use(this.dial(), request);
-    openTunnel(proxy, this.url, AbortSignal.timeout(TUNNEL_MS)).then(
+    openTunnel(proxy, this.url, AbortSignal.timeout(TUNNEL_MS), tlsOptions()).then(
       (socket) =>
         this.use(
           socket.on('data', (chunk: Buffer) => this.readCopy(chunk)),
@@ -154,7 +154,7 @@ export class Connection {
     const onread = { buffer: CHUNK, callback: (length: number) => this.read(length) };
     if (protocol === 'http:') return connect({ host, port: Number(port || 80), onread });
     const options = { host, port: Number(port || 443), onread, servername: isIP(host) ? '' : host };
-    return connectWithTls(options);
+    return connectWithTls({ ...options, ...tlsOptions() });
   }
 
   private use(socket: Socket, request: string): void {

@@ -5,7 +5,7 @@ import { type ApiKey, apiKeyOf } from './transport/api-key.ts';
 import { callOnce } from './locks/single-call.ts';
 import { PLAIN_PARAMS } from './transport/call.ts';
 import * as Op from './protocol/ops.ts';
-import { trustFromEnv, variable } from './environment.ts';
+import { checkAddresses, keyHintOf, trustFromEnv, variable } from './environment.ts';
 import { badRequest, quote } from './errors.ts';
 import { adopt, releaseByToken, renewByToken } from './locks/by-token.ts';
 import type { CloseOptions } from './locks/closing.ts';
@@ -212,11 +212,15 @@ export class Holdfast extends Locks implements AsyncDisposable {
    */
   static fromEnv(options: Partial<HoldfastOptions> = {}): Holdfast {
     checkClientOptions(options);
-    const url = options.url ?? variable('HOLDFAST_URL', urlsOf);
+    const url = options.url ?? variable('HOLDFAST_URL', (list) => (checkAddresses(list), urlsOf(list)));
     if (url === undefined) throw badRequest('HOLDFAST_URL is not set; example: http://127.0.0.1:7420');
     const apiKey = options.apiKey ?? variable('HOLDFAST_API_KEY', apiKeyOf);
+    const keyHint = options.apiKey ? undefined : keyHintOf('HOLDFAST_API_KEY', apiKey);
     const clusterId = options.clusterId ?? variable('HOLDFAST_CLUSTER_ID', checkClusterId);
-    return new Holdfast({ ...options, url, apiKey, clusterId }, systemHost(trustFromEnv()));
+    return new Holdfast(
+      { ...options, url, apiKey, clusterId },
+      systemHost({ trust: trustFromEnv(), keyHint }),
+    );
   }
 
   /** Opens a session. Locks that are acquired through it live and end together. */

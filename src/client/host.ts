@@ -5,10 +5,18 @@ import { warn } from './options.ts';
 import { sendHttp } from './transport/any-socket.ts';
 import type { Host } from './transport/host.ts';
 import { openSocket } from './transport/socket.ts';
-import type { Trust } from './transport/web-socket.ts';
+import type { Access, SendHttp } from './transport/web-socket.ts';
 import { Timers, TURN_END } from './timers.ts';
 
-export function systemHost(trust?: Trust): Host {
+export function senderOf({ trust, keyHint }: Access): SendHttp {
+  if (!keyHint) return (url, request) => sendHttp(url, request, trust);
+  return async (url, request) => {
+    const response = await sendHttp(url, request, trust);
+    return response.status === 401 ? { ...response, keyHint } : response;
+  };
+}
+
+export function systemHost(access: Access = {}): Host {
   const timers = new Timers();
   const clock = clockOf(
     () => performance.now(),
@@ -26,7 +34,7 @@ export function systemHost(trust?: Trust): Host {
     warn,
     random: Math.random,
     openSocket: (url, apiKey, events, turn, protocols) =>
-      inNoRequest(() => openSocket(url, apiKey, events, turn, protocols, trust)),
-    sendHttp: (url, request) => sendHttp(url, request, trust),
+      inNoRequest(() => openSocket(url, apiKey, events, turn, protocols, access)),
+    sendHttp: senderOf(access),
   };
 }

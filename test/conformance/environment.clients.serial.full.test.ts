@@ -1,37 +1,77 @@
 /**
- * All clients read the commands' variables in the same way.
+ * The four clients and the commands read the variables in the same way: each plays every case of variables.json.
  *
- * Each program gets a mode, a URL, a key and a cluster's id, and prints `ok` or an error for a call of its client from
- * the environment. In the mode `options`, it also passes the key and the id. In `both`, it then tries the constructor.
+ * Each client's program gets a mode, a URL, a key and a cluster's id, and prints `ok` or an error for a call of its
+ * client from the environment. In the mode `options`, it also passes the key and the id. In `both`, it then tries the
+ * constructor.
  */
-import { X509Certificate } from 'node:crypto';
+import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { globSync, readFileSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import http from 'node:http';
 import { type AddressInfo, connect, type Server } from 'node:net';
 import { join } from 'node:path';
 import { type Duplex, pipeline } from 'node:stream';
 import tls from 'node:tls';
-import { beforeAll, describe, expect, test } from 'vitest';
+import { beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { until } from '../../harness/patience.ts';
 import { ROOT, startHoldfast } from '../../harness/servers/holdfast.ts';
 import { buildJavaProgram, JAVA_DRIVER, QUICK_JAVA } from '../../harness/servers/programs/java.ts';
 import { provideTool } from '../../harness/servers/programs/table.ts';
-import { createAuthority } from '../../src/cli/dev/local-authority.ts';
 import { makeKey } from '../../src/platform/config/access/keys.ts';
 import { useFolder } from '../folder.ts';
-import { DRIVERS, goMissing, javaMissing, PYTHON, PYTHON_CLIENT, pythonMissing, run } from './toolchains.ts';
+import { PEMS, SERVERS, SPELLINGS } from './company-certificates.ts';
+import {
+  DRIVERS,
+  ENV,
+  goMissing,
+  javaMissing,
+  PYTHON,
+  PYTHON_CLIENT,
+  pythonMissing,
+  run,
+} from './toolchains.ts';
 
+/** The other three variables are right. Without an outcome, the call succeeds. */
+interface Case {
+  /** Null unsets the variable. `{name|spelling|…}` stands for a value of this run. */
+  readonly value?: string | null;
+  /** The variable names a file with this content. */
+  readonly file?: string;
+  readonly server?: keyof typeof SERVERS;
+  /** The commands have a default address. */
+  readonly except?: string;
+  // The outcomes. Each string is a pattern for the message.
+  /** The reader rejects the value, and names the variable. */
+  readonly error?: string;
+  readonly unauthenticated?: string;
+  /** The call succeeds all the same. */
+  readonly warning?: string;
+  /** The reader reports this, and its call does not succeed. */
+  readonly reports?: string;
+  /** The reader hangs up before it sends a request. */
+  readonly distrusts?: boolean;
+}
+
+const TABLE = JSON.parse(readFileSync(new URL('variables.json', import.meta.url), 'utf8')) as Record<
+  string,
+  (Case & { is: string })[]
+>;
+const CASES = Object.entries(TABLE).flatMap(([variable, cases]) =>
+  cases.map((one) => [`${variable}: ${one.is}`, variable, one] as const),
+);
 const folder = useFolder();
 const SCRIPT = join(DRIVERS, 'from-env.mjs');
+const HOLDFAST = [process.execPath, join(ROOT, 'dist/cli/main.js')];
 const { key, ...stored } = makeKey();
-const [authority, other] = await Promise.all([createAuthority(Date.now()), createAuthority(Date.now())]);
 const FILES = {
-  'ca.pem': authority.cert,
-  'other.pem': other.cert,
-  'windows.pem': `\ufeff${authority.cert}\n${other.cert}`.replaceAll('\n', '\r\n'),
-  'utf-16.pem': Buffer.from(`\ufeff${authority.cert}`, 'utf16le'),
-  'keys.yaml': JSON.stringify({ keys: [{ ...stored, principal: 'shop', rights: ['lock'] }] }),
+  'ca.pem': PEMS.root,
+  'issuing.pem': PEMS.issuing,
+  'other.pem': PEMS.other,
+  'keys.yaml': JSON.stringify({ keys: [{ ...stored, principal: 'shop', rights: ['admin', 'operate'] }] }),
 };
+let serverPort: number;
 let url: string;
 let proxyUrl: string;
 let clusterId: string;
@@ -49,8 +89,8 @@ beforeAll(async () => {
   for (const [name, content] of Object.entries(FILES)) await writeFile(join(folder, name), content);
   const server = await startHoldfast({ folder, args: ['--keys', join(folder, 'keys.yaml')], apiKey: key });
   const response = await fetch(`${server.url}/v1/locks/a`, { headers: { authorization: `Bearer ${key}` } });
-  clusterId = response.headers.get('holdfast-cluster')!;
-  const secure = tls.createServer(await authority.issue(), (socket) => forward(socket, server.port));
+  [serverPort, clusterId] = [server.port, response.headers.get('holdfast-cluster')!];
+  const secure = tls.createServer(SERVERS.usual, (socket) => forward(socket, server.port));
   const port = await listen(secure);
   const proxy = http.createServer().on('connect', (_, socket) => {
     tunnels++;
@@ -64,19 +104,104 @@ beforeAll(async () => {
   };
 });
 
+const rightVariablesWith = (variables: NodeJS.ProcessEnv): NodeJS.ProcessEnv => ({
+  PYTHONPATH: join(PYTHON_CLIENT, 'src'),
+  // The JVM decodes its environment by the locale.
+  LC_ALL: 'C.UTF-8',
+  HOLDFAST_URL: url,
+  HOLDFAST_API_KEY: key,
+  HOLDFAST_CA: 'ca.pem',
+  HOLDFAST_CLUSTER_ID: clusterId,
+  ...variables,
+});
+
 async function linesOf(
   command: readonly string[],
   variables: NodeJS.ProcessEnv,
   mode = 'one',
 ): Promise<string[]> {
-  const right = {
-    HOLDFAST_URL: url,
-    HOLDFAST_API_KEY: key,
-    HOLDFAST_CA: 'ca.pem',
-    HOLDFAST_CLUSTER_ID: clusterId,
+  return (await run(folder, [...command, mode, url, key, clusterId], rightVariablesWith(variables)))
+    .trim()
+    .split('\n');
+}
+
+/** A proxy with TLS for one case. It also offers the service below the path `/a,b`. */
+async function startFront(server: Case['server'] = 'usual') {
+  const seen = { hasRequest: false, hasHungUp: false };
+  const front = tls.createServer(SERVERS[server], (socket) => {
+    const upstream = connect(serverPort, '127.0.0.1').on('error', () => socket.destroy());
+    socket.on('error', () => {}).on('close', () => upstream.destroy());
+    upstream.pipe(socket);
+    socket.on('data', (chunk: Buffer) => {
+      seen.hasRequest = true;
+      upstream.write(chunk.toString('latin1').replace(/^(\w+ )\/a,b/, '$1'), 'latin1');
+    });
+  });
+  front.on('connection', (socket: Duplex) => socket.on('close', () => (seen.hasHungUp = true)));
+  onTestFinished(() => void front.close());
+  return { seen, port: await listen(front) };
+}
+
+function expand(template: string, port: number): Buffer {
+  const values: Record<string, unknown> = {
+    ...PEMS,
+    port,
+    url: `https://127.0.0.1:${port}`,
+    key,
+    cluster: clusterId,
   };
-  const env = { PYTHONPATH: join(PYTHON_CLIENT, 'src'), ...right, ...variables };
-  return (await run(folder, [...command, mode, url, key, clusterId], env)).trim().split('\n');
+  const parts = template.split(/\{(.*?)\}/).map((part, i) => {
+    if (i % 2 === 0) return Buffer.from(part);
+    const [name, ...spellings] = part.split('|');
+    return spellings.reduce(
+      (bytes, one) => Buffer.from(SPELLINGS[one](bytes)),
+      Buffer.from(String(values[name])),
+    );
+  });
+  return Buffer.concat(parts);
+}
+
+/** The commands report the outcome in their exit code, and the clients' programs print it. */
+function start(command: readonly string[], variables: NodeJS.ProcessEnv) {
+  const isCommand = command[1] === HOLDFAST[1];
+  const words = [...command.slice(1), ...(isCommand ? [] : ['one', url, key, clusterId])];
+  const child = spawn(command[0], words, { cwd: folder, env: { ...ENV, ...rightVariablesWith(variables) } });
+  onTestFinished(() => void child.kill('SIGKILL'));
+  const reader = { output: '', outcome: undefined as string | undefined };
+  for (const stream of [child.stdout, child.stderr]) stream.on('data', (text) => (reader.output += text));
+  const exits: Record<number, string> = { 0: 'ok', 77: 'unauthenticated', 78: 'bad_request' };
+  child.on('close', (code) => {
+    const printed = /^(ok$|[a-z_]+(?=: ))/m.exec(reader.output)?.[0];
+    reader.outcome = (isCommand ? exits[code!] : printed) ?? `exit code ${code}`;
+  });
+  return reader;
+}
+
+async function play(command: readonly string[], variable: string, one: Case): Promise<void> {
+  const { seen, port } = await startFront(one.server);
+  if (one.file !== undefined) await writeFile(join(folder, `${port}.crt`), expand(one.file, port));
+  const value = one.value === null ? undefined : String(expand(one.value ?? '{port}.crt', port));
+  const reader = start(command, { HOLDFAST_URL: `https://127.0.0.1:${port}`, [variable]: value });
+  const patiently = { timeout: 150_000 };
+  if (one.distrusts) {
+    await until(() => seen.hasHungUp || reader.outcome !== undefined, patiently);
+    await until(() => seen.hasHungUp);
+    return expect(seen.hasRequest).toBe(false);
+  }
+  if (one.reports) {
+    const report = new RegExp(String(expand(one.reports, port)));
+    await until(() => report.test(reader.output) || reader.outcome !== undefined, patiently);
+    expect(reader.output).toMatch(report);
+    return expect(reader.outcome).not.toBe('ok');
+  }
+  await until(() => reader.outcome !== undefined, patiently);
+  const outcome = one.error !== undefined ? 'bad_request' : one.unauthenticated ? 'unauthenticated' : 'ok';
+  expect(reader.outcome, reader.output).toBe(outcome);
+  expect(reader.output).not.toContain('secret');
+  const pattern = one.error ?? one.unauthenticated ?? one.warning;
+  if (pattern === undefined) return;
+  expect(reader.output).toContain(variable);
+  expect(reader.output).toMatch(new RegExp(pattern));
 }
 
 async function buildGo(): Promise<string[]> {
@@ -103,21 +228,10 @@ describe.for([
   let command: string[];
   beforeAll(async () => void (isMissing || (command = await build())));
 
+  test.for(CASES)('%s', options, ([, variable, one]) => play(command, variable, one));
+
   test('trusts the authority, which a client from the constructor then does not', options, async () => {
     expect(await linesOf(command, {}, 'both')).toEqual(ONLY_THE_FIRST);
-  });
-
-  test.for([
-    ['a file with a byte order mark and CRLF', { HOLDFAST_CA: 'windows.pem' }],
-    ['the text of several certificates', { HOLDFAST_CA: `${other.cert}\n${authority.cert}` }],
-    ['base64', { HOLDFAST_CA: `base64:${new X509Certificate(authority.cert).raw.toString('base64')}` }],
-  ] as const)('takes %s', options, async ([, variables]) => {
-    const padded = {
-      HOLDFAST_URL: ` ${url} , ${url}/\r`,
-      HOLDFAST_API_KEY: `${key}\n`,
-      HOLDFAST_CLUSTER_ID: '',
-    };
-    expect(await linesOf(command, { ...padded, ...variables })).toEqual(['ok']);
   });
 
   // The JVM's own authorities are in a key store.
@@ -132,19 +246,61 @@ describe.for([
     ]);
   });
 
-  test.for([
-    [{ HOLDFAST_URL: undefined }, /^bad_request: HOLDFAST_URL is not set/],
-    [{ HOLDFAST_URL: 'locks:7420' }, /^bad_request: HOLDFAST_URL is invalid: /],
-    [{ HOLDFAST_API_KEY: 'hf_secreté' }, /^bad_request: HOLDFAST_API_KEY is invalid: (?!.*secret)/],
-    [{ HOLDFAST_API_KEY: '' }, /^unauthenticated: /],
-    [{ HOLDFAST_CLUSTER_ID: 'hf_secret' }, /^bad_request: HOLDFAST_CLUSTER_ID is invalid: (?!.*secret)/],
-    [{ HOLDFAST_CA: 'missing.pem' }, /^bad_request: the file of HOLDFAST_CA can't be read: .*missing\.pem/],
-    [{ HOLDFAST_CA: 'utf-16.pem' }, /^bad_request: HOLDFAST_CA has no certificate in ASCII/],
-    [{ HOLDFAST_CA: 'base64:AAAA' }, /^bad_request: HOLDFAST_CA has a damaged certificate/],
-  ] as const)('rejects %j', options, async ([variables, error]) => {
-    expect(await linesOf(command, variables)).toEqual([expect.stringMatching(error)]);
+  test("does not blame the variable for an option's key", options, async () => {
+    const words = [...command, 'options', url, 'hf_wrong', clusterId];
+    expect(await run(folder, words, rightVariablesWith({}))).toMatch(/^unauthenticated: (?!.*HOLDFAST)/);
   });
 });
+
+describe('the commands', () => {
+  test.for(CASES.filter(([, , { except }]) => except !== 'commands'))('%s', ([, variable, one]) =>
+    play([...HOLDFAST, 'get', 'a'], variable, one),
+  );
+
+  // They reach the service in different ways.
+  test.for([
+    'run a -- true',
+    'list',
+    'top',
+    'wait',
+    'shards status',
+    'load --rate 10 --seconds 1 --warmup 0 --processes 2',
+  ])('%s trusts an issuing CA, and names the variable of a rejected key', async (words) => {
+    const command = [...HOLDFAST, ...words.split(' ')];
+    await play(command, 'HOLDFAST_CA', { value: '{issuing}' });
+    await play(command, 'HOLDFAST_API_KEY', { value: 'hf_wrong', unauthenticated: 'was rejected' });
+  });
+});
+
+test.skipIf(pythonMissing)("Python's ca_file may be an issuing CA too", async () => {
+  const program = `import holdfast; holdfast.Holdfast.from_env(ca_file="issuing.pem", timeout=120).get("a")`;
+  expect(await run(folder, [PYTHON, '-c', `${program}; print("ok")`], rightVariablesWith({}))).toBe('ok\n');
+});
+
+test('no example or recipe makes a client that ignores the variables', () => {
+  const files = globSync(
+    [
+      'README.md',
+      'tools/client-package/README.md',
+      'docs/guides/*.md',
+      'examples/**/*.*',
+      'clients/go/example_test.go',
+    ],
+    { cwd: ROOT },
+  );
+  // A comment may name the constructor as an alternative, and a test must not obey the shell.
+  const constructs =
+    /^(?!.*(from_?env|service\.url)).*(new Holdfast|(?<![`\w])Holdfast(?=\(["\w])|holdfast\.New|Holdfast\.(connect|builder))\(/gim;
+  expect(files.flatMap((file) => readFileSync(join(ROOT, file), 'utf8').match(constructs) ?? [])).toEqual([]);
+});
+
+test('an example runs with all four variables', async () => {
+  const example = [process.execPath, join(ROOT, 'examples/semaphore.js')];
+  expect(await run(folder, example, rightVariablesWith({}))).toContain('All jobs are done.');
+});
+
+test('a TypeScript client over HTTP names the variable of a rejected key', () =>
+  play([process.execPath, SCRIPT, 'http'], 'HOLDFAST_API_KEY', { value: '', unauthenticated: 'is not set' }));
 
 describe.for(['websocket', 'http'])('the authority of a TypeScript client with %s', (transport) => {
   test('applies behind a forward proxy', async () => {
@@ -160,6 +316,10 @@ describe.for(['websocket', 'http'])('the authority of a TypeScript client with %
       runtime === 'deno'
         ? ['run', '--allow-env', '--allow-read', '--allow-sys', '--allow-net=127.0.0.1']
         : [];
-    expect(await linesOf([path, ...flags, SCRIPT, transport], {}, 'both')).toEqual(ONLY_THE_FIRST);
+    const command = [path, ...flags, SCRIPT, transport];
+    // Bun has no setting that ends a chain below its root.
+    const HOLDFAST_CA = runtime === 'bun' ? PEMS.root : PEMS.issuing;
+    expect(await linesOf(command, { HOLDFAST_CA }, 'both')).toEqual(ONLY_THE_FIRST);
+    await play(command, 'HOLDFAST_CA', { value: '{issuing}', server: 'sibling', distrusts: true });
   });
 });

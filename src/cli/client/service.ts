@@ -2,11 +2,13 @@
 import { userInfo, hostname } from 'node:os';
 import { Holdfast, HoldfastError, LockHeldError, type LockMode } from '../../client/index.ts';
 import { isClusterId, urlsOf } from '../../client/holdfast.ts';
-import { systemHost } from '../../client/host.ts';
+import { checkAddresses, keyHintOf, variable } from '../../client/environment.ts';
+import { senderOf, systemHost } from '../../client/host.ts';
+import type { Access, SendHttp } from '../../client/transport/web-socket.ts';
 import { ConfigError } from '../../platform/config/error.ts';
 import { CommandError, Exit } from '../exit.ts';
 import { printable, quoted, showDuration } from './text.ts';
-import { trustAuthority } from './trust.ts';
+import { trustOf } from './trust.ts';
 
 export interface ServiceFlags {
   readonly url?: string;
@@ -20,19 +22,26 @@ export interface Service {
   readonly url: string;
   readonly apiKey: string | undefined;
   readonly clusterId: string | undefined;
+  readonly send?: SendHttp;
 }
 
 const URL_DEFAULT = 'http://127.0.0.1:7420';
 
 /** @throws ConfigError: the address or the API key can't be used */
-export function openClient(
-  flags: ServiceFlags,
-  say = (notice: string): void => void process.stderr.write(noticeLine(notice, flags.json)),
-): Holdfast {
-  const servers = serversOf(flags);
-  const host = { ...systemHost(), warn: (message: string) => say(printable(message)) };
+export function openClient(flags: ServiceFlags, say = noticesOf(flags)): Holdfast {
+  const warn = (message: string): void => say(printable(message));
+  const host = { ...systemHost(accessOf(flags, warn)), warn };
+  const settings = { apiKey: apiKeyOf(flags), clusterId: clusterIdOf(flags), url: addressesOf(flags) };
   // A command's exit code says that its lock is released, and it saves no commit by going on.
-  return new Holdfast({ ...servers[0], url: servers.map(({ url }) => url), earlyRelease: false }, host);
+  return new Holdfast({ ...settings, earlyRelease: false }, host);
+}
+
+function noticesOf({ json }: ServiceFlags): (notice: string) => void {
+  return (notice) => void process.stderr.write(noticeLine(notice, json));
+}
+
+function accessOf(flags: ServiceFlags, warn: (message: string) => void): Access {
+  return { trust: trustOf(flags.ca, warn), keyHint: keyHintOf(keySettingOf(flags), apiKeyOf(flags)) };
 }
 
 /** A message for standard error that does not end the command. */
@@ -41,20 +50,20 @@ export function noticeLine(notice: string, asJson = false): string {
 }
 
 /**
- * Returns all addresses, for plain HTTP requests, and trusts their authority from now on.
+ * Returns all addresses, for plain HTTP requests.
  *
  * @throws ConfigError: an address, the API key or the authority's certificate can't be used
  */
 export function serversOf(flags: ServiceFlags): Service[] {
-  trustAuthority(flags.ca);
+  const send = senderOf(accessOf(flags, noticesOf(flags)));
   const apiKey = apiKeyOf(flags);
   const clusterId = clusterIdOf(flags);
-  return addressesOf(flags).map((url) => ({ url, apiKey, clusterId }));
+  return addressesOf(flags).map((url) => ({ url, apiKey, clusterId, send }));
 }
 
 function clusterIdOf(flags: ServiceFlags): string | undefined {
   const setting = flags.clusterId === undefined ? 'HOLDFAST_CLUSTER_ID' : '--cluster-id';
-  const id = flags.clusterId ?? (process.env['HOLDFAST_CLUSTER_ID'] || undefined);
+  const id = flags.clusterId ?? variable('HOLDFAST_CLUSTER_ID');
   if (id === undefined || isClusterId(id)) return id;
   throw new ConfigError(
     `${setting} must be the 16 hex digits that holdfast shards status --json shows as cluster`,
@@ -63,15 +72,15 @@ function clusterIdOf(flags: ServiceFlags): string | undefined {
 
 function addressesOf(flags: ServiceFlags): string[] {
   const setting = flags.url === undefined ? 'HOLDFAST_URL' : '--url';
-  const text = flags.url ?? (process.env['HOLDFAST_URL'] || URL_DEFAULT);
-  const addresses = text.split(',').map((one) => one.trim());
-  if (addresses.some(hasCredentials)) {
+  const text = flags.url?.trim() ?? variable('HOLDFAST_URL') ?? URL_DEFAULT;
+  if (text.split(',').some((one) => hasCredentials(one.trim()))) {
     throw new ConfigError(`${setting} contains a user name or password; put the API key in HOLDFAST_API_KEY`);
   }
   try {
-    return urlsOf(addresses);
+    checkAddresses(text);
+    return urlsOf(text);
   } catch {
-    const shown = text.includes('hf_') ? 'an API key' : quoted(text);
+    const shown = text.includes('hf_') ? 'an API key' : quoted(text.replace(/\?.*/s, '?...'));
     throw new ConfigError(
       `${setting} is ${shown}; allowed: an address such as ${URL_DEFAULT}, or several separated by commas`,
     );
@@ -85,13 +94,18 @@ function hasCredentials(address: string): boolean {
   return username + password !== '';
 }
 
+function keySettingOf(flags: ServiceFlags): string {
+  return flags.apiKey === undefined ? 'HOLDFAST_API_KEY' : '--api-key';
+}
+
 function apiKeyOf(flags: ServiceFlags): string | undefined {
-  const setting = flags.apiKey === undefined ? 'HOLDFAST_API_KEY' : '--api-key';
   // A key that was read from a file often ends with a line break.
   const key = (flags.apiKey ?? process.env['HOLDFAST_API_KEY'])?.trim() || undefined;
   const wrongAt = key?.search(/[^ -~]/) ?? -1;
   if (wrongAt < 0) return key;
-  throw new ConfigError(`${setting} is not an API key: character ${wrongAt + 1} is not printable ASCII`);
+  throw new ConfigError(
+    `${keySettingOf(flags)} is not an API key: character ${wrongAt + 1} is not printable ASCII`,
+  );
 }
 
 export function modeOf({

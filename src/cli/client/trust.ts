@@ -1,28 +1,19 @@
-/** `--ca` and HOLDFAST_CA: an authority that the commands trust besides Node's own. */
+/** `--ca` and HOLDFAST_CA: authorities that the commands trust besides Node's own. */
 import { certificatesIn } from '../../client/environment.ts';
+import type { Trust } from '../../client/transport/web-socket.ts';
 import { ConfigError } from '../../platform/config/error.ts';
-import { readPem } from '../../platform/config/text-file.ts';
 
-let trusted: string | undefined;
+/** A command asks many times, but a pipe can be read only once, and connections are pooled by their `Trust`. */
+const known = new Map<string, Trust>();
 
-/**
- * Applies to all later connections of this process, but not to its children.
- *
- * @throws ConfigError
- */
-export function trustAuthority(flag: string | undefined): void {
+/** @throws ConfigError */
+export function trustOf(flag?: string, warn: (message: string) => void = () => {}): Trust | undefined {
   const value = (flag ?? process.env['HOLDFAST_CA'])?.trim();
-  if (!value || value === trusted) return;
-  const certificates = read(value, flag === undefined ? 'HOLDFAST_CA' : '--ca');
-  // Importing this makes another thread open the file of NODE_EXTRA_CA_CERTS, which `run` would take for its caller's.
-  const tls = process.getBuiltinModule('node:tls');
-  tls.setDefaultCACertificates([...tls.getCACertificates(), ...certificates]);
-  trusted = value;
-}
-
-function read(value: string, setting: string): readonly string[] {
+  if (!value) return undefined;
   try {
-    return certificatesIn(value, setting, (path) => readPem(path, `the file of ${setting}`));
+    return known.getOrInsertComputed(value, () =>
+      certificatesIn(value, flag === undefined ? 'HOLDFAST_CA' : '--ca', warn),
+    );
   } catch (error) {
     throw new ConfigError((error as Error).message);
   }

@@ -13,14 +13,16 @@ export interface HttpServer<Key extends ApiKey = string> {
   readonly clusterId?: string | undefined;
   /** If it is set, a server with an older restore rejects the request. */
   readonly restore?: number | undefined;
+  /** Sends the requests of a caller that passes no function of its own. */
+  readonly send?: SendHttp | undefined;
 }
 
 /** Rejects with an `UnavailableError` if there is no response. `path` begins with `/`. */
 export async function callHttp(
-  { url, apiKey, clusterId, restore }: HttpServer<ApiKey>,
+  { url, apiKey, clusterId, restore, send: usual = sendHttp }: HttpServer<ApiKey>,
   path: string,
   { headers, ...request }: RequestInit,
-  send: SendHttp = sendHttp,
+  send: SendHttp = usual,
 ): Promise<HttpResponse> {
   const key = await currentKey(apiKey);
   const authorization = key === undefined ? {} : { authorization: `Bearer ${key}` };

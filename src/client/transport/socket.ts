@@ -1,6 +1,6 @@
 /** One WebSocket: the package `ws` in Node, the browser's own elsewhere. */
 import { openAnySocket } from './any-socket.ts';
-import type { AnySocket, HttpResponse, Trust } from './web-socket.ts';
+import type { Access, AnySocket, HttpResponse } from './web-socket.ts';
 import type { JsonResponse } from './http.ts';
 import {
   badRequest,
@@ -40,7 +40,7 @@ export type OpenSocket = (
   events: SocketEvents,
   turn: number,
   protocols?: string[],
-  trust?: Trust,
+  access?: Access,
 ) => Socket;
 
 export const openSocket: OpenSocket = (...parameters) => new HostSocket(...parameters);
@@ -57,11 +57,11 @@ class HostSocket implements Socket {
     events: SocketEvents,
     turn: number,
     protocols = PROTOCOLS,
-    trust?: Trust,
+    access: Access = {},
   ) {
     this.#url = url;
     this.#events = events;
-    this.#open(apiKey, turn, protocols, trust).catch((error: Error) => {
+    this.#open(apiKey, turn, protocols, access).catch((error: Error) => {
       // A browser rejects a key that can't be a protocol name, with a message that shows the key.
       const isBadKey = apiKey !== undefined && error.name === 'SyntaxError' && /[^\w.-]/.test(apiKey);
       this.#end(
@@ -97,12 +97,12 @@ class HostSocket implements Socket {
     this.#socket?.keepProcess?.(isWanted);
   }
 
-  async #open(apiKey: string | undefined, turn: number, protocols: string[], trust?: Trust): Promise<void> {
+  async #open(apiKey: string | undefined, turn: number, protocols: string[], access: Access): Promise<void> {
     const rejected = (response: HttpResponse): void => {
-      this.#end(rejectionOf(this.#url, response));
+      this.#end(rejectionOf(this.#url, { ...response, keyHint: access.keyHint }));
       this.close();
     };
-    const socket = await openAnySocket(this.#url, protocols, apiKey, rejected, turn, trust);
+    const socket = await openAnySocket(this.#url, protocols, apiKey, rejected, turn, access.trust);
     this.#socket = socket;
     socket.binaryType = 'arraybuffer';
     socket.addEventListener('open', () => this.#events?.opened(socket.requestId, socket.protocol));
@@ -135,7 +135,7 @@ class HostSocket implements Socket {
  * Converts an HTTP response that is not about a lock to an error. Only Holdfast's own errors can be
  * final. A proxy's error is always retryable, because it may clear when the service is back.
  */
-export function rejectionOf(url: string, { status, text, location }: HttpResponse): HoldfastError {
+export function rejectionOf(url: string, { status, text, location, keyHint }: HttpResponse): HoldfastError {
   const json = jsonOf(text);
   const message = `${url} responded with status ${status}`;
   if (!isProblem(json)) {
@@ -146,7 +146,8 @@ export function rejectionOf(url: string, { status, text, location }: HttpRespons
   }
   const { code, detail = '' } = json;
   const retryable = isRetryable(code, status);
-  return new HoldfastError(code, `${message} ${code} ${detail}`.trim(), { retryable });
+  const hint = (status === 401 && keyHint) || '';
+  return new HoldfastError(code, `${message} ${code} ${detail} ${hint}`.trim(), { retryable });
 }
 
 /** Whether Holdfast itself has rejected a connection for the moment, and not a proxy or the network. */

@@ -14,11 +14,13 @@ const allOf = (trust: Trust): string[] => [...tls().getCACertificates(), ...trus
 
 export function tlsOptionsOf(trust: Trust | undefined): TlsOptions {
   if (!trust) return {};
-  if (!contexts.has(trust)) contexts.set(trust, tls().createSecureContext({ ca: allOf(trust) }));
+  // A chain may end at an issuing CA. Its root is then not trusted, and neither are its siblings.
+  if (!contexts.has(trust))
+    contexts.set(trust, tls().createSecureContext({ ca: allOf(trust), allowPartialTrustChain: true }));
   return { secureContext: contexts.get(trust)! };
 }
 
-/** For Bun's own `fetch` and WebSocket. */
+/** For Bun's own `fetch` and WebSocket, which need a chain up to a root. */
 export function bunOptionsOf(trust: Trust | undefined): object {
   return trust ? { tls: { ca: allOf(trust) } } : {};
 }

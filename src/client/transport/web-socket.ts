@@ -9,6 +9,13 @@ export const processOwner = (): Label => NO_OWNER;
 /** The certificates, in PEM, of the authorities that one client trusts besides those of its process. */
 export type Trust = readonly string[];
 
+/** What the variables add to the connections of a client or a command. */
+export interface Access {
+  readonly trust?: Trust | undefined;
+  /** Tells the reader of a 401 where the key has come from. */
+  readonly keyHint?: string | undefined;
+}
+
 /** The common part of the sockets of `ws` and browsers that is needed here. */
 export interface AnySocket {
   binaryType: string;
@@ -53,7 +60,7 @@ export interface ClusterReport {
   readonly restore?: number | undefined;
 }
 
-export interface HttpResponse extends ClusterReport {
+export interface HttpResponse extends ClusterReport, Pick<Access, 'keyHint'> {
   readonly status: number;
   readonly text: string;
   /** The header `Location`. Only in Node, because `fetch` follows redirects. */

@@ -282,6 +282,6 @@ it('gives the commands all that they need in admin.env, and status warns before 
   expect(await run(['wait', '--timeout', '0'], none)).toMatchObject(failed(69, 'name its authority'));
   expect(await run(['status', '--ca', keys])).toMatchObject(failed(78, '--ca has no certificate'));
   expect(await run(['status'], { HOLDFAST_CA: admin.HOLDFAST_CA.slice(0, 99) })).toMatchObject(
-    failed(78, 'HOLDFAST_CA has a damaged certificate'),
+    failed(78, 'HOLDFAST_CA has no certificate that can be parsed'),
   );
 });

@@ -16,7 +16,7 @@ from ._blocks import Entry
 from ._claim import Claim
 from ._core import Core
 from ._dialer import Settings
-from ._environment import also_trusting, environment_authorities, with_environment
+from ._environment import also_trusting, environment_authorities, private_context, with_environment
 from ._errors import BadRequestError, ClosedError
 from ._job import Work, in_task
 from ._key import Key, KeyFunction
@@ -172,7 +172,7 @@ def check_not_decorated(name: object) -> None:
 
 class BaseClient(Acquirer):
     # Not empty exactly when `from_env` has made the `ssl_context`, which a copy can then make again.
-    _authorities: Sequence[str] = ()
+    _authorities: Sequence[bytes] = ()
 
     def __init__(
         self,
@@ -333,9 +333,7 @@ def _tls_of(
         return ssl.create_default_context() if needs_default else context
     if context is not None:
         raise BadRequestError("give ca_file or ssl_context, not both")
-    # It verifies the chain and the host name. The default context would also demand
-    # extensions that the certificates of many private authorities lack.
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context = private_context()
     try:
         context.load_verify_locations(ca_file)
     except OSError as error:

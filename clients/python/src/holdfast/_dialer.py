@@ -161,7 +161,7 @@ class Dialer:
             link = await _race(url, self._turns[url], open_link)
         except HoldfastError as error:
             if error.code == "unauthenticated":
-                key.accepted = None
+                key.rejected(error)
             # A process that is starting, stopping or not ready may belong to the client's cluster.
             if error.retryable and error.code != "unavailable":
                 self._found_busy_server = True

@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 
 from . import _limits as limits
-from ._errors import BadRequestError, UnavailableError, unavailable_error
+from ._errors import BadRequestError, HoldfastError, UnavailableError, unavailable_error
 from ._loop import off_loop
 from ._options import key_of
 from ._runtime import Runtime
@@ -17,14 +17,26 @@ from ._runtime import Runtime
 KeyFunction = Callable[[], str | Awaitable[str]]
 
 
+class EnvironmentKey(str):
+    """The value of HOLDFAST_API_KEY, which is empty if it is not set."""
+
+
 class Key:
     def __init__(self, given: str | KeyFunction | None) -> None:
-        self.given = given if callable(given) else key_of("api_key", "" if given is None else given)
+        is_checked = callable(given) or isinstance(given, EnvironmentKey)
+        self.given = "" if given is None else given if is_checked else key_of("api_key", given)
         self.can_change = callable(given)
         # The token with which a server last accepted this client, or a newer one, until one rejects it.
         self.accepted: str | None = None
         # An async function runs on the loop from which the client was last called.
         self.loop: asyncio.AbstractEventLoop | None = None
+
+    def rejected(self, error: HoldfastError) -> None:
+        """The server only asks for a header, so the error also gets the name of the variable."""
+        self.accepted = None
+        if isinstance(self.given, EnvironmentKey):
+            hint = "The key in HOLDFAST_API_KEY was rejected" if self.given else "HOLDFAST_API_KEY is not set"
+            error.args = (f"{error} {hint}.",)
 
     async def current(self, runtime: Runtime) -> str:
         """A function that is slow or fails must not delay renewals while its last token is still good."""

@@ -233,7 +233,7 @@ def _url_of(url: object) -> str:
         is_valid = scheme and parts.hostname and parts.port != 0 and "," not in parts.netloc
     except ValueError:
         is_valid = False
-    if not is_valid or parts.query:
+    if not is_valid or re.search(r"[\s?]", str(url).strip()):
         shown = re.sub(r"(?s)^.*@|(?<=\?).*", "...", str(url))
         raise BadRequestError(f"url must be like http://127.0.0.1:7420, or a list of such, not {shown!r}")
     return f"{scheme}://{parts.netloc}{parts.path.rstrip('/').removesuffix('/v1/ws')}/v1/ws"

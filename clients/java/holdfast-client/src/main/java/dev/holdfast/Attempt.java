@@ -101,7 +101,7 @@ final class Attempt {
   private void failed(Link tried, String key, HoldfastException failure) {
     opening.remove(tried);
     if (failure.code().equals("unauthenticated")) {
-      settings.credentials().forgetLast();
+      failure = settings.credentials().rejected(failure);
     }
     // "localhost" often has an address where nothing listens. The other's error says more.
     if (bestError == null || !(failure.getCause() instanceof SocketException)) {

@@ -16,13 +16,22 @@ import java.util.concurrent.TimeoutException;
 final class Credentials {
   final boolean canChange;
   private final Callable<String> source;
+
+  /** Tells the reader of a 401 where the key has come from. It may be empty. */
+  private final String hint;
+
   private final Semaphore calls = new Semaphore(Limits.TOKEN_CALLS_MAX);
 
   /** The function's last result, or null once a server has rejected a token. */
   private volatile String last;
 
   Credentials(Callable<String> source, boolean canChange) {
+    this(source, canChange, "");
+  }
+
+  Credentials(Callable<String> source, boolean canChange, String hint) {
     this.source = source;
+    this.hint = hint;
     this.canChange = canChange;
   }
 
@@ -57,8 +66,12 @@ final class Credentials {
     }
   }
 
-  void forgetLast() {
+  /** Forgets the last token, and returns the error for the caller. */
+  HoldfastException rejected(HoldfastException error) {
     last = null;
+    return hint.isEmpty()
+        ? error
+        : new HoldfastException(error.code(), error.getMessage() + " " + hint, false, error);
   }
 
   /** The call may outlast its attempt, because a late result serves the next one. */

@@ -3,8 +3,10 @@ package dev.holdfast;
 import static dev.holdfast.HoldfastException.badRequest;
 import static java.nio.charset.StandardCharsets.ISO_8859_1;
 
+import dev.holdfast.internal.Log;
 import java.io.ByteArrayInputStream;
 import java.io.IOException;
+import java.lang.System.Logger.Level;
 import java.nio.file.Files;
 import java.nio.file.InvalidPathException;
 import java.nio.file.Path;
@@ -24,13 +26,26 @@ import javax.net.ssl.TrustManager;
 import javax.net.ssl.TrustManagerFactory;
 import javax.net.ssl.X509TrustManager;
 
-/** Reads the variables that configure the commands. An empty one counts as unset. */
+/**
+ * Reads the variables that configure the commands. An empty one counts as unset. The rules of all
+ * languages are the cases in test/conformance/variables.json.
+ */
 final class Environment {
   private static final String INLINE_PREFIX = "base64:";
-  private static final Pattern PEM_BLOCKS =
-      Pattern.compile("-----BEGIN CERTIFICATE-----([^-]+)-----END CERTIFICATE-----");
+  private static final Pattern PEM_BODIES =
+      Pattern.compile("-----BEGIN (?:X509 |TRUSTED )?CERTIFICATE-----([^-]*)");
+
+  /** Line ends, also as an escape, indentation, quotes and padding. */
+  private static final Pattern NOT_BASE64 = Pattern.compile("\\\\[rnt]|[^A-Za-z0-9+/]");
+
+  /** A value that was read from a file may begin with a byte order mark. */
+  private static final Pattern PADDING = Pattern.compile("(?U)^[\\s\\uFEFF]+|\\s+$");
+
+  /** The bundle of all public authorities has about 200 KB. */
+  private static final int FILE_BYTES_MAX = 4_194_304;
+
   private static final String ALLOWED =
-      "; allowed: a PEM file, its text, or " + INLINE_PREFIX + " and a certificate in base64";
+      "; allowed: a PEM file, its text, or " + INLINE_PREFIX + " and the file in base64";
 
   private Environment() {}
 
@@ -39,44 +54,92 @@ final class Environment {
     try {
       return valueOf(name).map(use);
     } catch (HoldfastException e) {
-      throw badRequest(name + " is invalid: " + e.getMessage());
+      throw invalid(name + " is invalid: " + e.getMessage());
     }
+  }
+
+  static Credentials credentials() {
+    String key = read("HOLDFAST_API_KEY", value -> Checks.key("apiKey", value)).orElse("");
+    String hint =
+        key.isEmpty()
+            ? "HOLDFAST_API_KEY is not set."
+            : "The key in HOLDFAST_API_KEY was rejected.";
+    return new Credentials(() -> key, false, hint);
   }
 
   /** Returns a context that trusts HOLDFAST_CA besides the JVM's authorities. */
   static Optional<SSLContext> tls() {
-    return valueOf("HOLDFAST_CA")
-        .map(value -> alsoTrusting(blocksIn(value).stream().map(Environment::parse).toList()));
+    return valueOf("HOLDFAST_CA").map(value -> alsoTrusting(certificatesIn(contentOf(value))));
   }
 
   private static Optional<String> valueOf(String name) {
-    return Optional.ofNullable(System.getenv(name)).map(String::strip).filter(v -> !v.isEmpty());
+    return Optional.ofNullable(System.getenv(name))
+        .map(value -> PADDING.matcher(value).replaceAll(""))
+        .filter(value -> !value.isEmpty());
   }
 
-  /** Returns each certificate in base64. */
-  private static List<String> blocksIn(String value) {
+  /** The value may be a misplaced API key. */
+  private static HoldfastException invalid(String message) {
+    return badRequest(message.replaceAll("\\bhf_[\\w-]+", "hf_..."));
+  }
+
+  private static byte[] contentOf(String value) {
     if (value.startsWith(INLINE_PREFIX)) {
-      return List.of(value.substring(INLINE_PREFIX.length()));
+      return decode(value.substring(INLINE_PREFIX.length()));
     }
-    String text;
-    try {
-      text = value.contains("-----BEGIN") ? value : Files.readString(Path.of(value), ISO_8859_1);
+    if (value.contains("-----BEGIN")) {
+      return value.getBytes(ISO_8859_1);
+    }
+    try (var file = Files.newInputStream(Path.of(value))) {
+      byte[] content = file.readNBytes(FILE_BYTES_MAX + 1);
+      if (content.length > FILE_BYTES_MAX) {
+        throw new IOException("it has more than " + FILE_BYTES_MAX + " bytes");
+      }
+      return content;
     } catch (IOException | InvalidPathException e) {
-      throw badRequest("the file of HOLDFAST_CA can't be read: " + e);
+      throw invalid("the file of HOLDFAST_CA can't be read: " + e + ALLOWED);
     }
-    List<String> blocks = PEM_BLOCKS.matcher(text).results().map(one -> one.group(1)).toList();
-    if (blocks.isEmpty()) {
-      throw badRequest("HOLDFAST_CA has no certificate in ASCII" + ALLOWED);
-    }
-    return blocks;
   }
 
-  private static Certificate parse(String block) {
+  private static List<Certificate> certificatesIn(byte[] content) {
+    // UTF-16 is ASCII with zero bytes. A file without PEM may be one certificate in DER.
+    String text = new String(content, ISO_8859_1).replace("\0", "");
+    List<byte[]> inPem =
+        PEM_BODIES.matcher(text).results().map(one -> decode(one.group(1))).toList();
+    List<byte[]> blocks = inPem.isEmpty() ? List.of(content) : inPem;
+    List<Certificate> certificates = new ArrayList<>();
+    List<String> skipped = new ArrayList<>();
+    for (int i = 0; i < blocks.size(); i++) {
+      String number = Integer.toString(i + 1);
+      parse(blocks.get(i)).ifPresentOrElse(certificates::add, () -> skipped.add(number));
+    }
+    if (certificates.isEmpty()) {
+      throw badRequest("HOLDFAST_CA has no certificate that can be parsed" + ALLOWED);
+    }
+    if (!skipped.isEmpty()) {
+      String which = String.join(", ", skipped) + " of " + blocks.size();
+      Log.write(Level.WARNING, "HOLDFAST_CA: skipped what can't be parsed: certificate " + which);
+    }
+    return certificates;
+  }
+
+  /** Returns nothing, which is no certificate, if the text is damaged. */
+  private static byte[] decode(String text) {
     try {
-      var der = new ByteArrayInputStream(Base64.getMimeDecoder().decode(block));
-      return CertificateFactory.getInstance("X.509").generateCertificate(der);
-    } catch (CertificateException | IllegalArgumentException e) {
-      throw badRequest("HOLDFAST_CA has a damaged certificate" + ALLOWED);
+      return Base64.getDecoder().decode(NOT_BASE64.matcher(text).replaceAll(""));
+    } catch (IllegalArgumentException e) {
+      return new byte[0];
+    }
+  }
+
+  private static Optional<Certificate> parse(byte[] der) {
+    try {
+      var input = new ByteArrayInputStream(der);
+      Certificate certificate = CertificateFactory.getInstance("X.509").generateCertificate(input);
+      // The bytes after a certificate are OpenSSL's trust settings, which may forbid its use.
+      return input.available() == 0 ? Optional.of(certificate) : Optional.empty();
+    } catch (CertificateException e) {
+      return Optional.empty();
     }
   }
 

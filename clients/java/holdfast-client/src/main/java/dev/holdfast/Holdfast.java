@@ -393,7 +393,7 @@ public final class Holdfast implements AutoCloseable {
 
     private Builder completeFromEnv() {
       if (credentials == null) {
-        var _ = Environment.read("HOLDFAST_API_KEY", this::apiKey);
+        credentials = Environment.credentials();
       }
       if (clusterId.isEmpty()) {
         var _ = Environment.read("HOLDFAST_CLUSTER_ID", this::clusterId);
