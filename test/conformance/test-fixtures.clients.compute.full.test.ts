@@ -1,7 +1,9 @@
 /** The test fixtures for Python, Go and Java: their own tests, and the examples of their page. */
+import { once } from 'node:events';
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
-import { beforeAll, describe, expect, test } from 'vitest';
+import { type AddressInfo, createServer } from 'node:net';
+import { dirname, join } from 'node:path';
+import { beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { ROOT } from '../../harness/servers/holdfast.ts';
 import { copyJavaSources, MAVEN_FLAGS } from '../../harness/servers/programs/java.ts';
 import { provideVirtualEnvironment, PYTHON_TEST_PLUGINS } from '../../harness/servers/programs/languages.ts';
@@ -22,8 +24,20 @@ const JAVA_IMPORTS = [
   'org.junit.jupiter.api',
   'org.junit.jupiter.api.extension',
   'org.springframework.boot.test.context',
-  'org.springframework.test.context',
+  'org.springframework.test.context.bean.override.convention',
+  'dev.holdfast',
 ];
+/** It makes its client as the Java guide does. */
+const SPRING_APPLICATION = `
+@org.springframework.boot.SpringBootConfiguration class Shop {
+  @org.springframework.context.annotation.Bean Holdfast client() { return Holdfast.fromEnv(); }
+}
+class CheckoutTest extends ShopTest {
+  @org.springframework.beans.factory.annotation.Autowired Holdfast client;
+  @Test void reachesTheService() {
+    try (var lock = client.lock("a").acquire()) { assertTrue(service.client().get(lock.name()).held()); }
+  }
+}`;
 /** Its settings make the client, before any conftest.py. The second test finds nothing of the first. */
 const DJANGO_APPLICATION = {
   'settings.py': `
@@ -31,7 +45,7 @@ import os
 from holdfast import Holdfast
 
 LOCKS = Holdfast.from_env()
-INHERITED = {"HOLDFAST_CA", "HOLDFAST_CLUSTER_ID"} & os.environ.keys()
+INHERITED = os.getenv("HOLDFAST_CA") or os.getenv("HOLDFAST_CLUSTER_ID")
 `,
   'test_b.py': `
 import pytest
@@ -50,6 +64,74 @@ def test_same_service(holdfast_service):
 };
 /** The developer's shell has these. Nothing can listen on port 0. */
 const REAL_SERVER = { HOLDFAST_URL: 'http://127.0.0.1:0', HOLDFAST_CA: 'missing', HOLDFAST_CLUSTER_ID: 'x' };
+const DOTENV =
+  'HOLDFAST_API_KEY=real\nHOLDFAST_CA=missing\nHOLDFAST_CLUSTER_ID=0123456789abcdef\nHOLDFAST_URL=';
+const OPTION = '[tool.pytest]\nholdfast_set_env = true\n';
+const INI = '[pytest]\naddopts = -q\n';
+const load = (override: string): string =>
+  `import dotenv; dotenv.load_dotenv(".env", override=${override})\n`;
+const APP = 'import holdfast; locks = holdfast.Holdfast.from_env()\n';
+const TEST = 'def test_a():\n    from app import locks\n    assert locks.try_acquire("a")\n';
+const OWN_CLIENT = 'import holdfast, os; locks = holdfast.Holdfast(os.environ["HOLDFAST_URL"])\n';
+const [PASSES, IGNORED, REPLACED] = [
+  /\b1 passed/,
+  /sets holdfast_set_env, but pytest does not read it/,
+  /has replaced HOLDFAST_URL/,
+];
+/** What a project has besides the option in pyproject.toml, pytest's flags, and what pytest then prints. */
+const PROJECTS: [string, Record<string, string>, string, RegExp][] = [
+  [
+    'a pytest.ini',
+    { 'pytest.ini': INI },
+    '',
+    /pyproject.toml sets holdfast_set_env, .* section of .*pytest.ini/,
+  ],
+  ['an empty pytest.toml', { 'pytest.toml': '' }, '', IGNORED],
+  ['a pytest.ini with the option', { 'pytest.ini': '[pytest]\nholdfast_set_env = true' }, '', PASSES],
+  [
+    'a pytest.ini that turns it off',
+    { 'pytest.ini': '[pytest]\nholdfast_set_env = false', 'test_a.py': 'def test_a(): pass' },
+    '',
+    PASSES,
+  ],
+  ['a tox.ini', { 'tox.ini': INI }, '', PASSES],
+  ['a tox.ini beside its tests', { 'tests/tox.ini': INI, 'tests/test_b.py': TEST }, 'tests', IGNORED],
+  ['a file of its own', { 'ci.ini': INI }, '-c ci.ini', IGNORED],
+  ['another section', { 'pyproject.toml': '[tool.ruff]\nholdfast_set_env = true' }, '', IGNORED],
+  [
+    'a folder above it',
+    { 'pyproject.toml': '', 'shop/pyproject.toml': OPTION, 'shop/test_b.py': TEST },
+    '-k test_b -n 1',
+    IGNORED,
+  ],
+  ['no plugins', {}, '--disable-plugin-autoload', /has not loaded the plugin/],
+  ['the plugin by name', {}, '--disable-plugin-autoload -p holdfast', PASSES],
+  [
+    'the plugin in a conftest',
+    { 'conftest.py': 'pytest_plugins = ["holdfast._pytest_plugin"]' },
+    '--disable-plugin-autoload',
+    /has not loaded the plugin/,
+  ],
+  ['a plugin that imports it', {}, '-p app', /from_env has run before/],
+  ['a .env', { 'app.py': load('False') + APP }, '', PASSES],
+  ['a .env that a plugin loads first', { 'early.py': load('True') }, '-p early', PASSES],
+  ['a .env that overrides during a test', { 'app.py': load('True') + APP }, '', REPLACED],
+  [
+    'a .env that overrides for its own client',
+    { 'conftest.py': load('True'), 'app.py': OWN_CLIENT },
+    '-n 1',
+    REPLACED,
+  ],
+  [
+    'a .env that overrides in a child process',
+    {
+      'app.py': load('True') + APP,
+      'test_a.py': 'import subprocess, sys\ndef test_a(): subprocess.check_call([sys.executable, "app.py"])',
+    },
+    '',
+    REPLACED,
+  ],
+];
 const MOVED_CLOCKS = `
 import datetime, freezegun, pytest, time_machine
 
@@ -73,8 +155,10 @@ async function codeBlocks(page: string, language: string): Promise<string[]> {
 
 async function project(name: string, files: Record<string, string>): Promise<string> {
   const path = join(folder, name);
-  await mkdir(path, { recursive: true });
-  for (const [file, text] of Object.entries(files)) await writeFile(join(path, file), text);
+  for (const [file, text] of Object.entries(files)) {
+    await mkdir(dirname(join(path, file)), { recursive: true });
+    await writeFile(join(path, file), text);
+  }
   return path;
 }
 
@@ -106,13 +190,24 @@ describe.skipIf(pythonMissing)('Python', () => {
       expect(await run(path, [...withPlugins, '--ds', 'settings', ...flags], env)).toMatch(/\b\d+ passed in/);
     });
 
-    test('runs no test if something has replaced the address', async () => {
-      const path = await project('replaced', {
-        'pyproject.toml': (await codeBlocks('testing.md', 'toml'))[0],
-        'test_a.py': `import os\nos.environ["HOLDFAST_URL"] = "${REAL_SERVER.HOLDFAST_URL}"\ndef test_a(): pass`,
-      });
-      await expect(run(path, pytest, env)).rejects.toThrow('has replaced HOLDFAST_URL');
-    });
+    test.for(PROJECTS)(
+      'a project with %s reaches the service, or fails with the cause',
+      async ([name, files, flags, expected]) => {
+        let connections = 0;
+        const real = createServer((socket) => (connections++, socket.destroy())).listen(0, '127.0.0.1');
+        onTestFinished(() => void real.close());
+        await once(real, 'listening');
+        const url = `http://127.0.0.1:${(real.address() as AddressInfo).port}`;
+        const shell = { ...env, HOLDFAST_URL: url, HOLDFAST_CA: undefined, HOLDFAST_CLUSTER_ID: undefined };
+        const usual = { 'pyproject.toml': OPTION, '.env': DOTENV + url, 'app.py': APP, 'test_a.py': TEST };
+        const path = await project(name, { ...usual, ...files });
+        const running = run(path, [...withPlugins, ...flags.split(' ').filter(Boolean)], shell);
+        await (expected === PASSES
+          ? expect(running).resolves.toMatch(PASSES)
+          : expect(running).rejects.toThrow(expected));
+        expect(connections).toBe(0);
+      },
+    );
   });
 });
 
@@ -132,7 +227,7 @@ test.skipIf(javaMissing)('Java: its own tests and the examples pass', async () =
   await copyJavaSources(folder);
   const imports = JAVA_IMPORTS.map((name) => `import ${name}.*;`).join('');
   await project('clients/java/holdfast-junit/src/test/java/guide', {
-    'OrdersTest.java': `package guide; ${imports} ${(await codeBlocks('testing.md', 'java')).join('')}`,
+    'OrdersTest.java': `package guide; ${imports} ${(await codeBlocks('testing.md', 'java')).join('')} ${SPRING_APPLICATION}`,
   });
   const tests = ['-Dtest=dev/holdfast/junit/*Test,guide/*', '-Dsurefire.failIfNoSpecifiedTests=false'];
   const report = await run(
@@ -140,8 +235,10 @@ test.skipIf(javaMissing)('Java: its own tests and the examples pass', async () =
     ['mvn', ...MAVEN_FLAGS, '-pl', 'holdfast-junit', '-am', ...tests, 'test'],
     {
       ...PROGRAM,
+      ...REAL_SERVER,
       MAVEN_OPTS: '-XX:TieredStopAtLevel=1 -XX:+UseSerialGC',
     },
   );
+  expect(report).toContain('guide.CheckoutTest');
   expect(report).toMatch(/Tests run: [1-9]\d*, Failures: 0, Errors: 0, Skipped: 0$/m);
 });

@@ -50,6 +50,16 @@ func (s *Service) Client(options ...holdfast.Option) *holdfast.Client {
 	return client
 }
 
+// SetEnv points [holdfast.FromEnv] at this service until the test ends, also in child processes. Like
+// [testing.T.Setenv], it can't be used in parallel tests.
+func (s *Service) SetEnv() {
+	s.t.Setenv("HOLDFAST_URL", s.URL)
+	s.t.Setenv("HOLDFAST_API_KEY", s.APIKey)
+	// An empty variable counts as unset, but the loader of a .env does not fill it in.
+	s.t.Setenv("HOLDFAST_CA", "")
+	s.t.Setenv("HOLDFAST_CLUSTER_ID", "")
+}
+
 // WaitFor waits until the lock has exactly these numbers of holders and waiters. The test fails at the timeout.
 func (s *Service) WaitFor(name string, holders, waiters int, timeout time.Duration) {
 	s.t.Helper()

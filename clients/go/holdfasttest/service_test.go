@@ -31,6 +31,21 @@ func acquire(t *testing.T, client *holdfast.Client, name string) *holdfast.Lock 
 	return lock
 }
 
+func TestSetEnvReplacesTheShellsVariables(t *testing.T) {
+	for _, name := range []string{"URL", "API_KEY", "CA", "CLUSTER_ID"} {
+		t.Setenv("HOLDFAST_"+name, "of the shell")
+	}
+	service := New(t)
+	service.SetEnv()
+	client, err := holdfast.FromEnv()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	defer acquire(t, client, "a").Release(t.Context())
+	service.WaitFor("a", 1, 0, time.Minute)
+}
+
 func TestParallelServicesShareNothing(t *testing.T) {
 	acquire(t, New(t).Client(), "a")
 	for i := range 8 {

@@ -30,6 +30,7 @@ export const PYTHON_TEST_PLUGINS = [
   'django',
   'pytest-django',
   'pytest-xdist',
+  'python-dotenv',
   'freezegun',
   'time-machine',
 ];
