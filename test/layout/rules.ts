@@ -144,8 +144,6 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     'platform/duration',
     ...RESPONSE_TYPES,
   ],
-  // Reads a certificate as the server does.
-  'cli/client/trust': ['client/environment', 'platform/config/error', 'platform/config/text-file'],
   'cli/client/seen-plans': ['cli/client', 'platform/limits'],
   // Loaded only for `holdfast shards`, which must read a shards file as the server does.
   'cli/client/shards': [
