@@ -260,7 +260,7 @@ describe('the commands', () => {
   // They reach the service in different ways.
   test.for([
     'run a -- true',
-    'list',
+    'ls',
     'top',
     'wait',
     'shards status',

@@ -54,7 +54,10 @@ def replaced(variable: str) -> str:
 
 
 def not_loaded(file: Path | None) -> str:
-    return f"{file} sets {OPTION}, but pytest has not loaded the plugin at its start: pass -p holdfast"
+    return (
+        f"{file} sets {OPTION}, but pytest has not loaded the plugin in time. "
+        "Pass -p holdfast, and let no other plugin import the application"
+    )
 
 
 @cache
