@@ -31,7 +31,7 @@ import { Authenticator } from './api/identity/auth.ts';
 import type { Identity } from './api/identity/identity.ts';
 import { Balancer } from './api/balance/balancer.ts';
 import type { RouteLayout } from './api/transports/sockets/routes-event.ts';
-import { Front } from './api/wiring/front.ts';
+import { Front, type FrontSettings } from './api/wiring/front.ts';
 import { atEndOfTurn } from './api/transports/listeners/turn.ts';
 import { FrontCore } from './api/wiring/front-core.ts';
 import { Diagnosis } from './api/health/diagnosis.ts';
@@ -161,6 +161,8 @@ interface Services extends Context {
   readonly cache: RedisReadCache | undefined;
 }
 
+type Offers = Pick<FrontSettings, 'offersEarlyReleases'>;
+
 interface Parts extends Services {
   readonly front: Front;
 }
@@ -188,8 +190,8 @@ export async function serve(settings: Settings, log: Log, failed: (error: Error)
 
 /**
  * Like `serve`, but with a single slot. Fencing tokens then rise from one test's namespace to the next, and a
- * session has all its locks in one stub, so they expire together. No release is early, or a client that outlives its
- * service would delay its process's exit, to wait for a confirmation.
+ * session has all its locks in one stub, so they expire together. It offers no early releases, or a client that
+ * outlives its service would delay its process's exit, to wait for a confirmation.
  */
 export async function serveTests(
   settings: Settings,
@@ -197,10 +199,11 @@ export async function serveTests(
   failed: (error: Error) => void,
 ): Promise<TestServer> {
   const { port, front, core } = await open(
-    { ...settings, waitsForCommits: true },
+    settings,
     { ...defaultShards(), slots: 1 },
     log,
     failed,
+    { offersEarlyReleases: false },
   );
   return {
     url: listeningUrl(settings, port),
@@ -215,6 +218,7 @@ async function open(
   shardsFile: ShardsFile,
   log: Log,
   failed: (error: Error) => void,
+  offers: Offers = {},
 ): Promise<Parts> {
   validateLimits(LIMITS);
   const prepared = prepare(settings, shardsFile, log, failed);
@@ -237,7 +241,7 @@ async function open(
     keys = followKeys(context);
     await keys?.start();
     const services = await startServices({ ...context, keys }, failed);
-    const parts = { ...services, front: createFront(services) };
+    const parts = { ...services, front: createFront(services, offers) };
     await start(parts);
     return parts;
   } catch (error) {
@@ -446,7 +450,7 @@ async function metricsPage(
   return parts.join('\n');
 }
 
-function createFront(services: Services): Front {
+function createFront(services: Services, offers: Offers): Front {
   const { settings, port, cluster, list, core, counters, listener, hosts, auth, traces } = services;
   const audit = trailOf(services);
   if (audit !== undefined) auth.rejections.reportTo(audit);
@@ -470,7 +474,7 @@ function createFront(services: Services): Front {
     core,
     clusterId: cluster.id,
     restore: () => restore,
-    settings: { allowOrigins, hosts, routes: routeLayoutOf(services) },
+    settings: { allowOrigins, hosts, routes: routeLayoutOf(services), ...offers },
     listener,
     auth,
     keyedTokens: new KeyedTokens(Buffer.from(cluster.secret, 'hex')),
@@ -601,7 +605,6 @@ async function startWorkers(pool: WorkerPool, parts: Parts): Promise<void> {
     cacheConnection: cache?.connection ?? 0,
     hasTrail: audit !== undefined,
     trailsRenewals: settings.auditRenewals,
-    waitsForCommits: settings.waitsForCommits ?? false,
     hasStandby: settings.standby === 'on',
     memoryLimitBytes: parts.memoryLimit.bytes,
   };

@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { WebSocket } from 'ws';
+import { PING } from '../../src/platform/op.ts';
 import { until } from '../../harness/patience.ts';
 import { pause, ROOT } from '../../harness/servers/holdfast.ts';
 import { Holdfast, type HoldfastOptions } from '../../src/client/index.ts';
@@ -221,17 +222,20 @@ describe('a running test server', () => {
 
   test('no release is early, so none stays open when its service closes', async () => {
     const { url, apiKey } = await open();
-    const socket = new WebSocket(`${url}/v1/ws`, 'holdfast.v1.4.json', {
-      headers: { authorization: `Bearer ${apiKey}` },
-    });
-    onTestFinished(() => socket.terminate());
-    await once(socket, 'open');
-    const ask = async (request: object) => {
-      socket.send(JSON.stringify({ id: 1, name: 'a', ...request }));
-      return JSON.parse(String((await once(socket, 'message'))[0]));
+    const ping = async (protocol: string, request: string | Uint8Array): Promise<Buffer> => {
+      const socket = new WebSocket(`${url}/v1/ws`, protocol, {
+        headers: { authorization: `Bearer ${apiKey}` },
+      });
+      onTestFinished(() => socket.terminate());
+      await once(socket, 'open');
+      socket.send(request);
+      return (await once(socket, 'message'))[0];
     };
-    const { lockToken } = await ask({ op: 'acquire' });
-    expect(await ask({ op: 'release', lockToken, early: true })).toEqual({ id: 1, status: 204 });
+    const json = await ping('holdfast.v1.2.json', '{"id":1,"op":"ping"}');
+    expect(JSON.parse(String(json))).toMatchObject({ status: 200, earlyRelease: false });
+    // The response ends with the u64 of the offers.
+    const binary = await ping('holdfast.v1.2.bin', Uint8Array.of(8, 0, PING, 0, 1, 0, 0, 0));
+    expect([binary.includes('embedded'), binary.readBigUInt64LE(binary.length - 8)]).toEqual([true, 0n]);
   });
 
   test('count returns the holders and waiters of its own service', async () => {

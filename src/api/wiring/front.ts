@@ -37,6 +37,8 @@ export interface FrontSettings {
   readonly hosts?: HostCheck;
   /** undefined without direct routing. */
   readonly routes?: RouteLayout | undefined;
+  /** Whether the response to a ping lets clients mark their releases as early. Default: true. */
+  readonly offersEarlyReleases?: boolean;
 }
 
 export interface FrontDependencies {
@@ -220,6 +222,7 @@ export class Front {
       restore: this.dependencies.restore,
       storage: this.storage,
       region: core.settings.identity.region,
+      offersEarlyReleases: this.dependencies.settings.offersEarlyReleases ?? true,
       load: () => this.webSockets.clients - 1,
       silentWaiters: this.silentWaiters,
       confirmations: new HeldConfirmations(clock),

@@ -60,8 +60,6 @@ export interface Settings extends FoundTraces {
   /** Whether the process asks clients to move while it has more than its share of them. */
   readonly balanceConnections: 'on' | 'off';
   readonly directRouting: boolean;
-  /** No release is early. Only the test server sets it. */
-  readonly waitsForCommits?: true;
   /** Whether this process keeps the upgrade from becoming final. */
   readonly allowRollback: boolean;
   /** The id of the cluster that the shards must have. With it, the process never creates a cluster. */

@@ -14,9 +14,14 @@ export const FORCED_MAX = 1_000;
 const EARLY_RELEASE = 1;
 
 /** Extends the last response in `out`, which begins at `start`. */
-export function addPingTrailer(out: GrowingBytes, start: number, restore: number): void {
+export function addPingTrailer(
+  out: GrowingBytes,
+  start: number,
+  restore: number,
+  offersEarlyReleases: boolean,
+): void {
   addU64(out, restore);
-  addU64(out, EARLY_RELEASE);
+  addU64(out, offersEarlyReleases ? EARLY_RELEASE : 0);
   endResponse(out, start);
 }
 

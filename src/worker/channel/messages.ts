@@ -29,8 +29,6 @@ export interface WorkerSettings {
   readonly hasTrail: boolean;
   /** Whether the audit trail records all renewals, or only those that change something. */
   readonly trailsRenewals?: boolean;
-  /** If true, no release is early. */
-  readonly waitsForCommits?: boolean;
   /**
    * The connection that gets the changes of cached names; 0: the process has no cache, and treats
    * cached reads as strong reads.

@@ -34,7 +34,6 @@ export class WorkerHost<Shard extends RegisteredShard & TtlShard> {
   readonly counters: WorkerCounters;
   readonly requestTimeoutMs: number;
   readonly cacheConnection: number;
-  readonly waitsForCommits: boolean;
   readonly shards: readonly Shard[];
   readonly expiry: Expiry;
   readonly slots: SlotRegistry;
@@ -75,7 +74,6 @@ export class WorkerHost<Shard extends RegisteredShard & TtlShard> {
     this.counters = dependencies.counters;
     this.requestTimeoutMs = dependencies.requestTimeoutMs;
     this.cacheConnection = dependencies.cacheConnection ?? 0;
-    this.waitsForCommits = dependencies.waitsForCommits ?? false;
     this.shards = shards;
     this.expiry = expiry;
     this.slots = new SlotRegistry(dependencies, shards, expiry);

@@ -48,7 +48,6 @@ interface Host extends FastPathHost, WorkerWith<'clock' | 'counters'> {
   readonly quotas: Quotas | undefined;
   readonly memorySpace: { readonly watermark: Watermark };
   readonly cacheConnection: number;
-  readonly waitsForCommits: boolean;
   readonly slots: { readonly sessions: WideSessions };
   readonly bounced: BouncedOps;
   readonly largeStates: StateAdmission;
@@ -73,7 +72,7 @@ export class OpIntake {
     this.roundTrips = shard.roundTrips;
     this.attached = shard.attached;
     this.undecided = shard.undecided;
-    this.early = new EarlyResponses(this.rejections, shard.roundTrips, host);
+    this.early = new EarlyResponses(this.rejections, shard.roundTrips);
     this.fastPath = new FastPath(host, shard.attached.notifications, shard.roundTrips, this.early);
   }
 

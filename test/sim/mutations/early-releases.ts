@@ -126,9 +126,9 @@ export const EARLY_RELEASE_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'the test server releases early',
-    file: 'src/worker/ops/responses/early-responses.ts',
-    find: ' && !this.host.waitsForCommits',
-    replace: '',
+    file: 'src/main.ts',
+    find: 'offersEarlyReleases: false',
+    replace: 'offersEarlyReleases: true',
     needsBuild: true,
     tests: 'test/cli/test-server',
     title: 'no release is early',

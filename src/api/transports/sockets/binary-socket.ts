@@ -467,7 +467,8 @@ export class BinarySocket implements Connection, BinaryRequestHost, ConfirmingSo
       response.queueLength = this.context.load();
     }
     const start = writeResponse(this.own, response);
-    if (this.namesCluster) addPingTrailer(this.own, start, this.context.restore());
+    if (this.namesCluster)
+      addPingTrailer(this.own, start, this.context.restore(), this.context.offersEarlyReleases);
   }
 
   private flushLater(): void {

@@ -402,9 +402,9 @@ export class JsonSocket implements Connection, RequestHost {
       const problem = { pointer: `/${field.slice(0, 64)}`, detail: 'unknown field' };
       return this.rejected(clientId, 'the request is malformed', [problem], inArray);
     }
-    const { clusterId, restore, storage, load, region } = this.context;
+    const { clusterId, restore, storage, load, region, offersEarlyReleases } = this.context;
     let members = this.namesCluster
-      ? `"cluster":"${clusterId}","storage":"${storage()}","restore":${restore()},"earlyRelease":true`
+      ? `"cluster":"${clusterId}","storage":"${storage()}","restore":${restore()},"earlyRelease":${offersEarlyReleases}`
       : '';
     if (this.canMove) members += `,"load":${load()}${region ? `,"region":"${region}"` : ''}`;
     this.respond(clientId, 200, members, inArray);

@@ -15,6 +15,7 @@ export interface SocketContext extends FrameContext {
   readonly restore: () => number;
   readonly storage: () => ClusterStorage;
   readonly region: string | undefined;
+  readonly offersEarlyReleases: boolean;
   /** The number of client sockets besides the one that asks. */
   readonly load: () => number;
   readonly silentWaiters: SilentWaiters;

@@ -20,10 +20,6 @@ interface Rounds {
   readonly isCrowded: boolean;
 }
 
-interface Host {
-  readonly waitsForCommits: boolean;
-}
-
 const response = new OpResponse();
 
 /** Returns the offset of the response, which has no code and no sections. */
@@ -36,18 +32,16 @@ function writeStatus(out: ResponseBytes, id: number, status: number): number {
 export class EarlyResponses {
   private readonly atOnce: Round;
   private readonly rounds: Rounds;
-  private readonly host: Host;
 
   /** @param atOnce its responses are sent without a round trip */
-  constructor(atOnce: Round, rounds: Rounds, host: Host) {
+  constructor(atOnce: Round, rounds: Rounds) {
     this.atOnce = atOnce;
     this.rounds = rounds;
-    this.host = host;
   }
 
   /** If false, every release gets only its final response. */
   get areOn(): boolean {
-    return !this.rounds.isCrowded && !this.host.waitsForCommits;
+    return !this.rounds.isCrowded;
   }
 
   /** Responds to a release whose effect has just been written to `round`. */

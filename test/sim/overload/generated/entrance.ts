@@ -63,6 +63,7 @@ export class Entrance {
         restore: () => 0,
         storage: () => 'etcd',
         region: undefined,
+        offersEarlyReleases: true,
         load: () => 0,
         traces: undefined,
       },
