@@ -33,8 +33,7 @@ import { Balancer } from './api/balance/balancer.ts';
 import type { RouteLayout } from './api/transports/sockets/routes-event.ts';
 import { Front, type FrontSettings } from './api/wiring/front.ts';
 import { atEndOfTurn } from './api/transports/listeners/turn.ts';
-import { FrontCore } from './api/wiring/front-core.ts';
-import { Diagnosis } from './api/health/diagnosis.ts';
+import { type DiagnosisSources, FrontCore } from './api/wiring/front-core.ts';
 import { COUNTED_PROBLEMS } from './api/health/problems.ts';
 import { HostCheck } from './api/transports/http/host-check.ts';
 import { type ClaimCounts, countClaims, expireClaims } from './api/multi-step/expire.ts';
@@ -68,8 +67,7 @@ import { webSocketTransport } from './cluster/peers/transport.ts';
 import { openReadCache } from './api/cache/open.ts';
 import { openShards } from './cluster/admin/open-shards.ts';
 import { Finalizer } from './cluster/admin/finalizer.ts';
-import { KeyFollower } from './cluster/admin/keys/follower.ts';
-import { KeyOperator } from './cluster/admin/keys/operator.ts';
+import { ClusterKeys } from './cluster/admin/keys/cluster-keys.ts';
 import { ShardList, type ShardListHost } from './cluster/admin/shard-list.ts';
 import { ShardOperator } from './cluster/admin/shard-operator.ts';
 import { slotShardsOf, slotsToMoveOf } from './cluster/admin/shards-report.ts';
@@ -136,7 +134,7 @@ interface Context extends Prepared {
   readonly upgrade: UpgradeGate;
   readonly identity: ProcessIdentity;
   /** Undefined if the process runs without API keys. */
-  readonly keys: KeyFollower | undefined;
+  readonly keys: ClusterKeys | undefined;
 }
 
 /** Adds the parts that the front's requests and reports use. */
@@ -166,6 +164,8 @@ type Offers = Pick<FrontSettings, 'offersEarlyReleases'>;
 interface Parts extends Services {
   readonly front: Front;
 }
+
+const randomHex = (bytes: number): string => randomBytes(bytes).toString('hex');
 
 /**
  * Starts the service; resolves when it is ready.
@@ -198,13 +198,9 @@ export async function serveTests(
   log: Log,
   failed: (error: Error) => void,
 ): Promise<TestServer> {
-  const { port, front, core } = await open(
-    settings,
-    { ...defaultShards(), slots: 1 },
-    log,
-    failed,
-    { offersEarlyReleases: false },
-  );
+  const { port, front, core } = await open(settings, { ...defaultShards(), slots: 1 }, log, failed, {
+    offersEarlyReleases: false,
+  });
   return {
     url: listeningUrl(settings, port),
     replaceCallers: (callers) => void front.replaceCallers(callers),
@@ -223,7 +219,7 @@ async function open(
   validateLimits(LIMITS);
   const prepared = prepare(settings, shardsFile, log, failed);
   const { outages, listener, notice, lock, pool } = prepared;
-  let keys: KeyFollower | undefined;
+  let keys: ClusterKeys | undefined;
   try {
     const port = await listener.listen(settings.host, settings.port);
     const { cluster, plan, upgrade } = await openShards(settings, shardsFile, outages, log, lock);
@@ -239,13 +235,13 @@ async function open(
       identity: newProcessIdentity(settings, port),
     };
     keys = followKeys(context);
-    await keys?.start();
+    await keys?.follower.start();
     const services = await startServices({ ...context, keys }, failed);
     const parts = { ...services, front: createFront(services, offers) };
     await start(parts);
     return parts;
   } catch (error) {
-    await Promise.all([pool.stop(), keys?.stop()]);
+    await Promise.all([pool.stop(), keys?.follower.stop()]);
     await listener.close();
     await lock.release();
     throw error;
@@ -292,28 +288,22 @@ function followKeys({
   cluster,
   identity,
   list,
+  secrets,
   auth,
   log,
-}: Omit<Context, 'keys'>): KeyFollower | undefined {
+}: Omit<Context, 'keys'>): ClusterKeys | undefined {
   if (settings.keys === undefined) return undefined;
-  return new KeyFollower({
+  return new ClusterKeys({
     cluster: cluster.id,
     process: identity.id,
     shards: list,
     openStore: (shard) => openStore(shard, settings.data),
-    isInFile: (id) => auth.sources.inFile(id) !== undefined,
+    address: identity.address,
+    file: auth.sources,
+    digest: () => secrets.callers && digestOf(secrets.callers),
+    randomHex,
     clock: systemClock,
     log,
-  });
-}
-
-function keyOperatorOf({ keys, identity, auth }: Context): KeyOperator | undefined {
-  if (keys === undefined) return undefined;
-  return new KeyOperator({
-    follower: keys,
-    address: identity.address,
-    fileKey: (id) => auth.sources.inFile(id),
-    randomHex: (bytes) => randomBytes(bytes).toString('hex'),
   });
 }
 
@@ -339,7 +329,7 @@ async function startServices(context: Context, failed: (error: Error) => void): 
   const traces =
     settings.traces &&
     new (await import('./platform/traces/traces.ts')).Traces(settings.traces, VERSION, systemClock, log);
-  const core = createCore(context);
+  const core = createCore(context, counters);
   const memoryLimit = new MemoryLimitWatcher(settings.memoryLimitBytes, systemClock, log);
   core.coordinators.waits.watches.memoryLimitBytes = memoryLimit.bytes;
   const { routing, connections } = core;
@@ -404,8 +394,24 @@ function trailOf({ settings, core, audit, log }: Services): AuditTrail | undefin
   return new RelayedTrail(owners, own, log);
 }
 
-function createCore(context: Context): FrontCore {
-  const { settings, identity, cluster, list, upgrade, secrets, pool, outages, log } = context;
+function diagnosisSources(
+  { settings, list, secrets }: Context,
+  counters: Services['counters'],
+): DiagnosisSources {
+  const workers = counters.map((buffer) => new WorkerCounters(buffer, list.names));
+  return {
+    expectOwners: settings.expectOwners,
+    expiries: () => secrets.watcher.report().flatMap(({ expiries }) => Object.entries(expiries)),
+    pausedMoves: (routing) =>
+      list.plan.paused ? slotsToMoveOf(list, routing, slotShardsOf(list, routing)) : 0,
+    openSurvey: (shard) => engineOf(shard).openMemberSurvey?.(shard),
+    fullShards: () =>
+      list.names.filter((name, i) => name !== '' && workers.some((one) => one.size(i)?.noSpace)),
+  };
+}
+
+function createCore(context: Context, counters: Services['counters']): FrontCore {
+  const { settings, identity, cluster, list, upgrade, secrets, keys, pool, outages, log } = context;
   const places = cluster.places && new Places(cluster.places);
   return new FrontCore({
     identity,
@@ -426,6 +432,8 @@ function createCore(context: Context): FrontCore {
     follower: pool,
     workers: pool instanceof WorkerPool ? pool : undefined,
     outages,
+    keys,
+    diagnosis: diagnosisSources(context, counters),
     log,
   });
 }
@@ -461,7 +469,6 @@ function createFront(services: Services, offers: Offers): Front {
   core.routing.countError = (kind, code) => own.countOp(kind, CODES[code].wire);
   core.cluster.space = () => resourceUses(writers.slice(1), list.names);
   services.audit?.followSpace(core.cluster.space);
-  watchHealth(services, writers.slice(1));
   const sources = metricsSources(services, writers);
   const balancer = new Balancer(core, settings.balanceConnections === 'on');
   const metrics = new Metrics({ ...sources, balancing: balancer.counts });
@@ -469,7 +476,6 @@ function createFront(services: Services, offers: Offers): Front {
   recorder.start();
   const allowOrigins = [...settings.allowOrigin, ...ownOrigins(port, settings.tls !== undefined)];
   let { restore = 0 } = cluster;
-  const keyOperations = keyOperatorOf(services);
   return new Front({
     core,
     clusterId: cluster.id,
@@ -494,43 +500,15 @@ function createFront(services: Services, offers: Offers): Front {
       gateways: services.gateways,
       dataFolder: settings.data,
       clock: systemClock,
-      randomHex: (bytes) => randomBytes(bytes).toString('hex'),
+      randomHex,
       onRestored: (count) => (restore = count),
-      keys: keyOperations,
+      keys: services.keys?.operations,
     }),
-    keyOperations,
     gateways: () => services.gateways.list(),
     balancer,
     acceptsPeers: () => list.isShared,
     audit,
     traces,
-  });
-}
-
-/** Connects the sources of the `problems` in `/v1/cluster`. */
-function watchHealth(
-  { settings, core, list, secrets, auth, log }: Services,
-  workers: readonly WorkerCounters[],
-): void {
-  const { cluster, routing, health } = core;
-  cluster.expiries = () => secrets.watcher.report().flatMap(({ expiries }) => Object.entries(expiries));
-  cluster.pausedMoves = () =>
-    list.plan.paused ? slotsToMoveOf(list, routing, slotShardsOf(list, routing)) : 0;
-  cluster.diagnosis = new Diagnosis({
-    identity: core.settings.identity,
-    expectOwners: settings.expectOwners,
-    shards: list.settings,
-    map: routing.map,
-    cluster,
-    health,
-    clock: systemClock,
-    log,
-    call: (owner, call) => callOwner(core, owner, call, (cause) => new Error(`${owner.address}: ${cause}`)),
-    openSurvey: (shard) => engineOf(shard).openMemberSurvey?.(shard),
-    fullShards: () =>
-      list.names.filter((name, i) => name !== '' && workers.some((one) => one.size(i)?.noSpace)),
-    keys: () => secrets.callers && digestOf(secrets.callers),
-    revokedInFile: () => auth.sources.revokedInFile,
   });
 }
 
@@ -554,12 +532,12 @@ function metricsSources(services: Services, writers: readonly WorkerCounters[]):
     rejections: () => auth.rejections.entries(),
     leaseRenewalErrors: (shard) => keeper?.renewalErrors(shard) ?? 0,
     backupPollErrors: () => lock.failedBackupPolls,
-    keySyncErrors: () => services.keys?.errors ?? 0,
+    keySyncErrors: () => services.keys?.follower.errors ?? 0,
     secrets: secrets.watcher,
     problems: {
       kinds: COUNTED_PROBLEMS,
       current: () => core.cluster.problems(),
-      errors: () => core.cluster.diagnosis?.errors ?? 0,
+      errors: () => core.diagnosis?.errors ?? 0,
     },
     cache: cache && (() => cache),
     audit: audit && (() => audit.stages()),
@@ -571,7 +549,6 @@ function metricsSources(services: Services, writers: readonly WorkerCounters[]):
 async function start(parts: Parts): Promise<void> {
   const { settings, front, core, pool, auth, list, secrets, listener, log } = parts;
   try {
-    parts.keys?.subscribe((record) => front.replaceStoredKeys(record));
     front.serve();
     if (pool instanceof Gateway) startGateway(pool, parts);
     else await startWorkers(pool, parts);
@@ -703,7 +680,6 @@ async function stopParts(parts: Parts): Promise<void> {
   const { core, front, listener, keeper, audit, traces } = parts;
   parts.secrets.watcher.stop();
   parts.memoryLimit.stop();
-  core.cluster.diagnosis?.close();
   await Promise.all([parts.finalizer.stop(), core.stopWorkers()]);
   listener.rejectConnections();
   await Promise.all([audit?.stop(), core.peersLeft(LIMITS.peersLeaveMs)]);
@@ -711,7 +687,7 @@ async function stopParts(parts: Parts): Promise<void> {
     front.close(),
     keeper?.stop(),
     parts.gateways.close(),
-    parts.keys?.stop(),
+    parts.keys?.follower.stop(),
     traces?.close(),
   ]);
 }

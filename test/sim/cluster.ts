@@ -27,6 +27,7 @@ import { Callers } from './features/callers.ts';
 import type { SentFrame, Transport, Way } from './actors/client.ts';
 import type { ClientConnection, Frame } from './actors/client-connection.ts';
 import type { EventRecord, Rule, Violation } from './checks/history.ts';
+import { diagnosisSources } from './features/diagnosis-sources.ts';
 import { type Feature, type Features, NO_FEATURES } from './features/features.ts';
 import { type Layout, regionOf } from './features/layout.ts';
 import { ageStore } from './features/wraparound.ts';
@@ -368,6 +369,8 @@ export class Cluster {
       allowsRollback: this.random.fork(`version of ${id}`).chance(this.rollbackShare),
       positions: this.options.recordsPositions ? (this.positions[machine] ??= new Map()) : undefined,
       hasStandby: this.has('standby'),
+      hasStoredKeys: this.has('storedKeys'),
+      diagnosis: this.has('diagnosis') ? diagnosisSources(this.options.machines) : undefined,
       wrapsAround: this.has('wraparound'),
       replacesStores: this.has('shardChanges'),
       complain: (text) => {

@@ -3,7 +3,7 @@
  * a lease keeper and perhaps an audit thread. It can start, drain, be killed, or be paused
  * and resumed, as a whole or one thread at a time.
  */
-import type { FrontCoreSettings } from '../../src/api/wiring/front-core.ts';
+import type { DiagnosisSources, FrontCoreSettings } from '../../src/api/wiring/front-core.ts';
 import { ShardList } from '../../src/cluster/admin/shard-list.ts';
 import { Gateway } from '../../src/cluster/gateway/gateway.ts';
 import { Buffers } from '../../src/worker/channel/buffers.ts';
@@ -25,6 +25,7 @@ import { type PositionFiles, ShardPositions } from '../../src/worker/shard/shard
 import type { SiblingMessage } from '../../src/worker/shard/sibling-messages.ts';
 import type { Callers } from './features/callers.ts';
 import { type AuditSettings, AuditThread } from './features/audit-thread.ts';
+import { FollowedKeys } from './features/followed-keys.ts';
 import { checkTakeovers } from './features/takeover-check.ts';
 import { ageFront, drawUptimeMs } from './features/wraparound.ts';
 import { Front } from './front.ts';
@@ -68,6 +69,8 @@ export interface ProcessOptions {
   readonly slowHop: number;
   readonly honestClocks: boolean;
   readonly hasStandby: boolean;
+  readonly hasStoredKeys: boolean;
+  readonly diagnosis: DiagnosisSources | undefined;
   /** Whether the upgrade is known to be final when the process starts. */
   readonly isFinal: boolean;
   readonly allowsRollback: boolean;
@@ -114,6 +117,7 @@ export class SimProcess implements Station {
   readonly domain: Domain;
   readonly keeperDomain: Domain;
   readonly front: Front;
+  readonly keys: FollowedKeys | undefined;
   readonly workers: SimWorker[] = [];
   readonly connections: ModelConnection[] = [];
   state: 'serving' | 'stopping' | 'gone' = 'serving';
@@ -158,6 +162,7 @@ export class SimProcess implements Station {
     });
     this.list = new ShardList({ ...options.plan, shards });
     this.gateway = options.workers === 0 ? new Gateway() : undefined;
+    this.keys = options.hasStoredKeys ? this.makeKeys() : undefined;
     this.front = this.makeFront();
     if (options.wrapsAround) ageFront(this.front, random.fork('ids'));
     options.network.attach(this);
@@ -171,7 +176,27 @@ export class SimProcess implements Station {
     const { log } = this.front.core.settings;
     this.list.start({ prepare() {}, publish: (change) => this.changeShards(change), log });
     if (!options.isFinal) this.startFinalizer();
+    const { keys } = this;
+    if (keys !== undefined) this.inFront(0, `${this.id} follows the keys`, () => void keys.start());
+    // The diagnosis begins when the start is over.
+    if (options.diagnosis !== undefined)
+      this.inFront(0, `${this.id} awaits its start`, () => void this.front.core.ready());
     this.beat();
+  }
+
+  private makeKeys(): FollowedKeys {
+    const write = (_: object, message: string): void => this.scheduler.note(`${this.id}: ${message}`);
+    const random = this.random.fork('keys');
+    return new FollowedKeys({
+      address: addressOf(this.machine),
+      randomHex: (bytes) => random.hex(bytes),
+      cluster: this.options.cluster.id,
+      process: this.id,
+      shards: this.list,
+      openStore: (shard) => this.openConnection(this.storeAt(shard), 'keys', this.domain),
+      clock: this.clock.for(this.domain),
+      log: { info: write, warn: write },
+    });
   }
 
   private startFinalizer(): void {
@@ -302,6 +327,7 @@ export class SimProcess implements Station {
     await core.stopWorkers();
     await Promise.all([this.stopAudit(), core.peersLeft(LIMITS.peersLeaveMs)]);
     core.close();
+    if (this.keys !== undefined) await this.keys.follower.stop();
     await new Promise<void>((resolve) => this.inFront(TURN_MS_MAX, `${this.id} exits`, resolve));
     this.exit(done);
   }
@@ -455,6 +481,8 @@ export class SimProcess implements Station {
       defer: (run) =>
         this.inFront(random.chance(0.5) ? 0 : random.between(0, TURN_MS_MAX), `${this.id} ends a turn`, run),
       follower: this.gateway ?? workers!,
+      keys: this.keys,
+      diagnosis: this.options.diagnosis,
       workers,
       undisturbedSince: () => (this.isDisturbed ? this.clock.now() : this.disturbedAt),
       note: (text) => this.scheduler.note(text),

@@ -19,6 +19,8 @@ import {
   widenLimits,
 } from './drawn-limits.ts';
 import { chooseFeatures, drawFeatures, type Features } from './features/features.ts';
+import { checkDiagnosis } from './features/diagnosis-check.ts';
+import { KeyAdmin } from './features/key-admin.ts';
 import { disturbGateways } from './features/gateway-faults.ts';
 import { drawLayout } from './features/layout.ts';
 import { PublishedAudit } from './features/published-audit.ts';
@@ -222,6 +224,8 @@ async function live(
   if (profile.changesShards || replacedShare > 0)
     new ShardChanger(cluster, random.fork('operator'), replacedShare).start(faultsUntil);
   cluster.broker?.failUntil(faultsUntil);
+  const keyAdmin = cluster.has('storedKeys') ? new KeyAdmin(cluster, random.fork('key admin')) : undefined;
+  keyAdmin?.start(faultsUntil);
   await go(cluster, faultsUntil);
   nemesis.over = true;
   if (profile.prompt) await stopped(cluster);
@@ -248,6 +252,9 @@ async function live(
     if (sentAt < wellFrom || sentAt >= wellFrom + WELL_MS || !isLate) continue;
     cluster.violate('liveness', `${op} of ${session} by ${client} at ${sentAt.toFixed(1)}: ${status}`);
   }
+  const run = (ms: number) => go(cluster, scheduler.now + ms);
+  if (keyAdmin !== undefined) await keyAdmin.check(run);
+  if (cluster.has('diagnosis')) await checkDiagnosis(cluster, run);
   checkAtRest(cluster);
   checkGateways(cluster);
   return wellFrom;

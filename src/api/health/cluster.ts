@@ -25,6 +25,23 @@ type Access = Pick<HealthMonitor, 'cutOff' | 'isConnecting' | 'update'> & {
   readonly lost: Pick<LostOwners, 'list'>;
 };
 
+/** What the view reports, but can't see in the routing. */
+export interface ViewSources {
+  plan(): ShardsPlan | undefined;
+  /** When each certificate in use expires, in ms since the epoch. */
+  expiries(): readonly (readonly [name: string, ms: number])[];
+  /** How many slots a paused move has yet to move. */
+  pausedMoves(): number;
+  /** A function, because the diagnosis reads this view. */
+  diagnosis(): Pick<Diagnosis, 'problems' | 'gatewayStates'> | undefined;
+}
+
+const NO_SOURCES: ViewSources = {
+  plan: () => undefined,
+  expiries: () => [],
+  pausedMoves: () => 0,
+  diagnosis: () => undefined,
+};
 const NO_GATEWAYS: GatewayList = { gateways: [] };
 const NO_OWNER = 'this gateway is waiting for an owner to start';
 
@@ -32,12 +49,6 @@ export class ClusterView {
   space: () => readonly ResourceUse[] = () => [];
   /** Why the upgrade is not final yet. */
   upgradeDetail: () => string | undefined = () => undefined;
-  /** When each certificate in use expires, in ms since the epoch. */
-  expiries: () => readonly (readonly [name: string, ms: number])[] = () => [];
-  /** How many slots a paused move has yet to move. */
-  pausedMoves: () => number = () => 0;
-  /** Undefined in the simulation, which has no use for it. */
-  diagnosis: Diagnosis | undefined;
   readonly pending: PendingWork;
   private readonly identity: ProcessIdentity;
   /** The list may grow. A shard with an empty name has been removed. */
@@ -48,6 +59,7 @@ export class ClusterView {
   private readonly clock: Clock;
   private readonly links: () => readonly PeerReport[];
   private readonly access: Access;
+  private readonly sources: ViewSources;
   /** The last report of each worker about each shard. */
   private readonly states = new Map<string, (WorkerShardState | undefined)[]>();
   private isStarted = false;
@@ -65,7 +77,7 @@ export class ClusterView {
     clock: Clock,
     links: () => readonly PeerReport[],
     access: Access,
-    plan: () => ShardsPlan | undefined = () => undefined,
+    sources = NO_SOURCES,
   ) {
     this.identity = identity;
     this.shards = shards;
@@ -75,7 +87,12 @@ export class ClusterView {
     this.clock = clock;
     this.links = links;
     this.access = access;
-    this.pending = new PendingWork(routing, shards, plan);
+    this.sources = sources;
+    this.pending = new PendingWork(routing, shards, sources.plan);
+  }
+
+  expiries(): ReturnType<ViewSources['expiries']> {
+    return this.sources.expiries();
   }
 
   get hasStarted(): boolean {
@@ -172,8 +189,8 @@ export class ClusterView {
       // A worker of this process serves its new slots before the map shows that.
       if (term !== undefined && term.info === undefined && routing.workerOf(slot) === NOBODY) orphaned++;
     }
-    const counts = { orphaned, paused: this.pausedMoves() };
-    return merged([...(this.diagnosis?.problems() ?? []), ...problemsIn(view, counts)]);
+    const counts = { orphaned, paused: this.sources.pausedMoves() };
+    return merged([...(this.sources.diagnosis()?.problems() ?? []), ...problemsIn(view, counts)]);
   }
 
   shardStates(): Pick<Shard, 'name' | 'state' | 'detail'>[] {
@@ -197,7 +214,7 @@ export class ClusterView {
     });
     const { id, address, version, commit, region, isGateway } = this.identity;
     const role = isGateway ? 'gateway' : 'owner';
-    const stateOfGateway = this.diagnosis?.gatewayStates();
+    const stateOfGateway = this.sources.diagnosis()?.gatewayStates();
     return {
       process: { id, address, version, commit, region, role, lanes: this.workers },
       processes: this.processes(),

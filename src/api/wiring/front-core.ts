@@ -1,7 +1,7 @@
 /**
  * The part of the front that needs no sockets: it routes ops to workers and to other processes, returns their
- * responses, and watches which processes can be reached. It is given its clock, peer transport and workers,
- * so the simulation runs it unchanged. front.ts adds HTTP and WebSockets.
+ * responses, watches which processes can be reached, and finds the cluster's problems. It is given its clock, peer
+ * transport, workers and API keys, so the simulation runs it unchanged. front.ts adds HTTP and WebSockets.
  *
  *   created ─► serving ─► draining ─► closing ─► closed
  *
@@ -14,6 +14,7 @@ import type { PeerTransport } from '../../cluster/peers/transport.ts';
 import { Routing, type RoutingSettings } from '../../cluster/routing/routing.ts';
 import { type Clock, sleep, type Timer } from '../../platform/clock.ts';
 import type { Quota } from '../../platform/config/access/allowances.ts';
+import type { KeyRecord } from '../../platform/config/access/key-record.ts';
 import type { ShardSettings } from '../../platform/config/shards.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import type { Log } from '../../platform/log.ts';
@@ -24,7 +25,10 @@ import { CLOSING, DRAINING, type Restriction } from '../admission/restrictions.t
 import { SocketQuotas } from '../admission/socket-quotas.ts';
 import { Connections } from '../connections/connections.ts';
 import type { ShardsPlan } from '../../storage/slots/shards-plan.ts';
-import { ClusterView } from '../health/cluster.ts';
+import { ClusterView, type ViewSources } from '../health/cluster.ts';
+import { Diagnosis, type DiagnosisSettings } from '../health/diagnosis.ts';
+import type { KeyOperations } from '../transports/http/handlers/keys.ts';
+import { callOwner } from '../relay/owner-call.ts';
 import type { Outages } from '../../cluster/routing/outages.ts';
 import { HealthMonitor } from '../health/monitor.ts';
 import { createCoordinators } from '../multi-step/coordinators.ts';
@@ -36,6 +40,26 @@ import type { ShardFollower, SlotOwner } from '../../worker/channel/ports.ts';
 import { StallDetector } from '../../platform/stall-detector.ts';
 import { StaleRequests } from '../admission/stale-requests.ts';
 import type { UpgradeGate } from '../../platform/upgrade-gate.ts';
+
+/** The API keys of a process: those that the cluster stores, and those of its own file. */
+export interface ProcessKeys {
+  readonly operations: KeyOperations;
+  /** Calls `onChange` with the stored keys, now and after each change. */
+  subscribe(onChange: (record: KeyRecord) => void): void;
+  /** The digest of the file. */
+  digest(): string | undefined;
+  /** The ids in the file that the cluster has revoked. */
+  revokedInFile(): readonly string[];
+}
+
+/** What the search for the cluster's problems needs from outside the core. */
+export interface DiagnosisSources
+  extends
+    Pick<DiagnosisSettings, 'expectOwners' | 'openSurvey' | 'fullShards'>,
+    Pick<ViewSources, 'expiries'> {
+  /** How many slots a paused move has yet to move. */
+  pausedMoves(routing: Routing): number;
+}
 
 export interface FrontCoreSettings {
   readonly identity: ProcessIdentity;
@@ -57,6 +81,10 @@ export interface FrontCoreSettings {
   readonly follower: ShardFollower;
   readonly workers: SlotOwner | undefined;
   readonly outages: Outages;
+  /** Undefined if the process runs without API keys. */
+  readonly keys: ProcessKeys | undefined;
+  /** If undefined, the process exchanges no findings with others, and reports only what its routing shows. */
+  readonly diagnosis: DiagnosisSources | undefined;
   readonly log: Log<'info' | 'warn' | 'error'>;
 }
 
@@ -87,6 +115,7 @@ export class FrontCore {
   readonly coordinators: ReturnType<typeof createCoordinators>;
   readonly cluster: ClusterView;
   readonly health: HealthMonitor;
+  readonly diagnosis: Diagnosis | undefined;
   readonly stalls = new StallDetector();
   readonly staleRequests: StaleRequests;
   readonly socketQuotas = new SocketQuotas();
@@ -102,8 +131,7 @@ export class FrontCore {
     this.settings.identity.isGateway ? undefined : this.health.decision.report;
 
   constructor(settings: FrontCoreSettings) {
-    const { identity, layout, shards, requestTimeoutMs, clock, defer, transport, workers, outages, log } =
-      settings;
+    const { identity, layout, shards, requestTimeoutMs, clock, defer, transport, workers, log } = settings;
     this.settings = settings;
     this.upgrade = settings.upgrade;
     this.staleRequests = new StaleRequests(this.stalls, requestTimeoutMs);
@@ -148,28 +176,47 @@ export class FrontCore {
       peers.setWantedSlots(slots);
     });
 
-    const links = () => peers.report();
-    const { inbound } = this;
-    const health = (this.health = new HealthMonitor({
+    const { inbound, stalls } = this;
+    this.health = new HealthMonitor({
       ...settings,
       shards: shards.settings,
       routing,
       peers,
       inbound,
-      stalls: this.stalls,
-    }));
-    this.cluster = new ClusterView(
-      identity,
-      shards.settings,
-      count,
-      routing,
-      outages,
-      clock,
-      links,
-      health,
-      () => shards.plan,
-    );
+      stalls,
+    });
+    this.cluster = this.createView(count);
+    this.diagnosis = settings.diagnosis && this.createDiagnosis(settings.diagnosis);
     peers.onVacated = () => this.updateHealth(0);
+  }
+
+  private createView(workers: number): ClusterView {
+    const { routing, health } = this;
+    const { identity, shards, outages, clock, diagnosis } = this.settings;
+    const links = () => this.peers.report();
+    return new ClusterView(identity, shards.settings, workers, routing, outages, clock, links, health, {
+      plan: () => shards.plan,
+      expiries: () => diagnosis?.expiries() ?? [],
+      pausedMoves: () => diagnosis?.pausedMoves(routing) ?? 0,
+      diagnosis: () => this.diagnosis,
+    });
+  }
+
+  private createDiagnosis(sources: DiagnosisSources): Diagnosis {
+    const { identity, shards, keys, clock, log } = this.settings;
+    return new Diagnosis({
+      ...sources,
+      identity,
+      shards: shards.settings,
+      map: this.routing.map,
+      cluster: this.cluster,
+      health: this.health,
+      clock,
+      log,
+      call: (owner, call) => callOwner(this, owner, call, (cause) => new Error(`${owner.address}: ${cause}`)),
+      keys: () => keys?.digest(),
+      revokedInFile: () => keys?.revokedInFile() ?? [],
+    });
   }
 
   private createOverload(): Overload {
@@ -215,7 +262,7 @@ export class FrontCore {
       peers: this.inbound,
       ownReport: this.ownReport,
       activity,
-      findings: (call) => this.cluster.diagnosis?.serve(call),
+      findings: (call) => this.diagnosis?.serve(call),
       peerWants: (process, slots) => this.demand.update(process, slots),
       log,
     };
@@ -289,6 +336,7 @@ export class FrontCore {
 
   /** Stops the workers, which end their terms, and closes the links that this process opened. */
   async stopWorkers(): Promise<void> {
+    this.diagnosis?.close();
     await this.settings.follower.stop();
     this.peers.close();
   }
@@ -368,7 +416,7 @@ export class FrontCore {
     this.routing.sweep(now, stalls.stalledMs);
     this.peers.sweep(now, stalls.stalledMs);
     this.updateHealth(stalls.ranMs);
-    this.cluster.diagnosis?.sweep(now, { isLeaving: this.restriction !== undefined });
+    this.diagnosis?.sweep(now, { isLeaving: this.restriction !== undefined });
     if (this.sweeps++ % CONNECTION_SWEEP_EVERY !== 0) return;
     this.connections.sweep(now, now - requestTimeoutMs - WEDGED_MS);
     if (now - this.leavingSince >= requestTimeoutMs) this.connections.closeTurnedAway();

@@ -57,7 +57,6 @@ export interface FrontDependencies {
   /** Returns this process's activity counters as JSON, with the samples of the last `historyMs`. */
   readonly activity: (historyMs?: number) => string;
   readonly shardOperations: ShardOperations;
-  readonly keyOperations?: HttpSettings['keyOperations'];
   readonly balancer?: Balancer;
   readonly gateways?: HttpSettings['gateways'];
   /** False while all shards are local folders, in which case there can be no peers. */
@@ -138,7 +137,7 @@ export class Front {
       audit: dependencies.audit?.responses,
       hasTrail: dependencies.audit !== undefined,
       shardOperations: dependencies.shardOperations,
-      keyOperations: dependencies.keyOperations,
+      keyOperations: core.settings.keys?.operations,
       isDraining: this.isDraining,
       endsConnection: () => dependencies.balancer?.endsConnection() ?? false,
       gate: this.gate,
@@ -163,6 +162,7 @@ export class Front {
   /** Starts serving requests on the listening port. */
   serve(): void {
     const { listener } = this.dependencies;
+    this.core.settings.keys?.subscribe((record) => this.replaceStoredKeys(record));
     listener.admitsConnection = () => this.admitsConnection();
     listener.setHandler((res, request) => this.http.handle(res, request));
     this.core.start({
@@ -185,7 +185,7 @@ export class Front {
   }
 
   /** Replaces the keys and revocations that the cluster stores, and closes the sockets of revoked keys. */
-  replaceStoredKeys(record: KeyRecord): void {
+  private replaceStoredKeys(record: KeyRecord): void {
     this.dependencies.auth.replaceStored(record);
     this.webSockets.reauthenticate();
   }

@@ -115,7 +115,7 @@ export async function startRig(options: RigOptions = {}): Promise<Rig> {
   const heard = { reached: [], workersHear: [] };
   const pool = portOf(worker, workers, heard, options.handOverSlots);
   const core = new FrontCore({
-    upgrade: UpgradeGate.opened(),
+    ...{ upgrade: UpgradeGate.opened(), keys: undefined, diagnosis: undefined },
     identity: { id, address: '127.0.0.1:1', version: '9.9.9' },
     layout: { slots: SLOTS, hashKey: { k0: 1, k1: 2 } },
     shards: { settings: SHARDS, names: SHARDS.map(({ name }) => name) },

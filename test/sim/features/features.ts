@@ -35,6 +35,10 @@ const CHANCES = {
   jobs: 0.4,
   /** Clients mark their releases as early, and some go on at the interim response. */
   earlyReleases: 0.5,
+  /** An admin creates and revokes the API keys that the cluster stores. */
+  storedKeys: 0.3,
+  /** The processes find the cluster's problems, and tell each other. */
+  diagnosis: 0.3,
 } as const;
 
 export type Feature = keyof typeof CHANCES;

@@ -85,4 +85,22 @@ export const FEATURE_MUTATIONS: readonly Mutation[] = [
     replace: 'return',
     tests: 'test/sim/features/gateways',
   },
+  {
+    name: 'a change of a key is confirmed before the other processes have it',
+    file: 'src/cluster/admin/keys/operator.ts',
+    find: 'others.filter((one) => !receipts.has(one.id))',
+    replace: '[]',
+    profile: 'calm',
+    features: ['codecs', 'storedKeys'],
+    seeds: 3,
+  },
+  {
+    name: "the front's core does not collect the findings of other processes",
+    file: 'src/api/wiring/front-core.ts',
+    find: '      findings: (call) => this.diagnosis?.serve(call),\n',
+    replace: '',
+    profile: 'calm',
+    features: ['codecs', 'diagnosis'],
+    seeds: 1,
+  },
 ];
