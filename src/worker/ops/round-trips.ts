@@ -215,6 +215,15 @@ export class RoundTrips implements PipelineOwner<SentRound> {
     return this.inFlightMs(now) < this.stallMs;
   }
 
+  /**
+   * Whether the shard's last read or commit has failed, or a read is overdue. An idle worker has no round in flight, so
+   * `acceptsOps` can't see its outage.
+   */
+  isShardInTrouble(now: number): boolean {
+    const { report } = this.shard;
+    return report.isFailing || report.readingMs(now) >= this.stallMs;
+  }
+
   /** Whether so many ops share a round that the process is short of CPU time, rather than waiting for the store. */
   get isCrowded(): boolean {
     return this.usualResponses > this.crowdedAbove || this.open.count > 2 * this.crowdedAbove;

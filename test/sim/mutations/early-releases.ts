@@ -69,6 +69,20 @@ export const EARLY_RELEASE_MUTATIONS: readonly Mutation[] = [
     ...ofWorker('crowded'),
   },
   {
+    name: 'releases are early after a read of the shard has failed',
+    file: ROUND_TRIPS,
+    find: 'report.isFailing || ',
+    replace: '',
+    ...ofWorker('has failed'),
+  },
+  {
+    name: 'releases are early while a read of the shard is overdue',
+    file: ROUND_TRIPS,
+    find: ' || report.readingMs(now) >= this.stallMs',
+    replace: '',
+    ...ofWorker('is overdue'),
+  },
+  {
     name: 'a round lingers although a caller waits for it',
     file: ROUND_TRIPS,
     find: 'open.count > open.earlyReleases || ',

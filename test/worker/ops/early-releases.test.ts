@@ -1,8 +1,9 @@
 /** The two responses to an early release, when its round is sent, and which releases are never early. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { UpgradeGate } from '../../../src/platform/upgrade-gate.ts';
 import { CONFIRMED_STATUS, Event } from '../../../src/protocol/binary/response.ts';
+import { ShardError } from '../../../src/storage/store.ts';
 import { alone, claim, entries, holdUp, loseNext, release, wait, watch } from '../attached-clients-rig.ts';
 import { type RigWorker, setLimits, WorkerRig } from '../rig.ts';
 import type { WorkerOp } from '../words.ts';
@@ -78,6 +79,17 @@ describe.each([
     expect(await statusesAfter(a, release('alice'))).toEqual([204]);
   });
 
+  test.each<[string, () => Promise<never>]>([
+    ['is overdue', () => new Promise(() => {})],
+    ['has failed', () => Promise.reject(new ShardError('unknown', 'no leader'))],
+  ])('no release is early while a read of the shard %s', async (_, read) => {
+    const { rig, a } = await alone();
+    await a.ask(claim('alice', { flags }));
+    vi.spyOn(a.connection, 'changedAfter').mockImplementation(read);
+    await rig.run(LIMITS.termPollAloneMs + LIMITS.stallMs + COMMIT_MS);
+    expect(await statusesAfter(a, early('alice'))).toEqual([204]);
+  });
+
   test('a release is early during an upgrade too', async () => {
     const rig = await WorkerRig.begin();
     rig.upgrade = new UpgradeGate();
@@ -118,6 +130,45 @@ test('if its commit is lost, the final response says so, and a retry releases th
   await rig.run(2_000);
   expect((await a.ask(claim('bob'))).code).toBe('lock_held');
   expect(await statusesAfter(a, release('alice'))).toEqual([204]);
+});
+
+// Only the first worker of a process polls the shard.
+describe.each([0, 1])('worker %i of a quiet process', (index) => {
+  const NOTICED_MS = LIMITS.termPollAloneMs + 2 * LIMITS.stallMs + COMMIT_MS;
+
+  async function holding() {
+    const rig = await WorkerRig.begin();
+    const workers = rig.startWorkers('a', 2);
+    await rig.run(LIMITS.rebalanceDelayMs + 5_000);
+    const worker = workers[index];
+    const [slot] = worker.served;
+    await worker.ask(claim('alice', { slot, ttlMs: 60_000 }));
+    return { rig, workers, worker, release: early('alice', { slot }) };
+  }
+
+  test.each([NOTICED_MS, 3_500, 10_000])('reports no release %i ms into an outage', async (ms) => {
+    const { rig, workers, worker, release } = await holding();
+    for (const { connection } of workers) connection.partitioned = true;
+    await rig.run(ms);
+    const [id] = worker.send([release]);
+    await rig.run(COMMIT_MS);
+    expect(statusesOf(worker, id)).not.toContain(Event.released);
+  });
+
+  test('releases early after half a minute without ops', async () => {
+    const { rig, worker, release } = await holding();
+    await rig.run(30_000);
+    expect(await statusesAfter(worker, release)).toEqual(EARLY);
+  });
+
+  test('releases early again after an outage', async () => {
+    const { rig, workers, worker, release } = await holding();
+    for (const { connection } of workers) connection.partitioned = true;
+    await rig.run(NOTICED_MS);
+    for (const { connection } of workers) connection.heal();
+    await rig.run(10_000);
+    expect(await statusesAfter(worker, release)).toEqual(EARLY);
+  });
 });
 
 test('the interim response is left out while rounds are crowded', async () => {

@@ -321,7 +321,7 @@ export class FastPath {
     if (arena.flags(at) & RowFlag.bound) unbindRow(arena, stubAt(arena, at), arena.base + at);
     this.countRows(slot, -1, -removeRow(arena, table, at, hash));
     const id = view.getInt32(record + ID, true);
-    if (isEarly && this.early.areOn) {
+    if (isEarly && this.early.areOn(now)) {
       const connection = view.getInt32(record + CONNECTION, true);
       this.early.add(round, connection, id, slot, view.getFloat64(record + RECEIVED_AT, true));
     } else this.addResponse(record, slot, 0, HAS_EFFECT, writeNoContent(round.responses, id));

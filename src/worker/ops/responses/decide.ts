@@ -108,7 +108,7 @@ export function decide(
     if (outcome.code === CODES.lock_held.wire) notifications.rejectedRequests?.see(op);
   } else flags = describe(slot, op, notifications);
   // A release that grants a waiter is committed at once, and a hot lock has no CPU time to spare for a second response.
-  if (outcome.isEarly && round.count === responsesBefore && early.areOn) {
+  if (outcome.isEarly && round.count === responsesBefore && early.areOn(now)) {
     early.add(round, op.connection, op.id, op.slot, op.receivedAt);
     return decidedOf(outcome);
   }

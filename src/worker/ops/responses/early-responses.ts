@@ -18,6 +18,7 @@ import { ResponseFlag, type Round } from './round.ts';
 
 interface Rounds {
   readonly isCrowded: boolean;
+  isShardInTrouble(now: number): boolean;
 }
 
 const response = new OpResponse();
@@ -40,8 +41,8 @@ export class EarlyResponses {
   }
 
   /** If false, every release gets only its final response. */
-  get areOn(): boolean {
-    return !this.rounds.isCrowded;
+  areOn(now: number): boolean {
+    return !this.rounds.isCrowded && !this.rounds.isShardInTrouble(now);
   }
 
   /** Responds to a release whose effect has just been written to `round`. */
