@@ -1,7 +1,7 @@
 /** Simple WebSocket clients for both protocols, for tests. */
 import { WebSocket } from 'ws';
 import { Kind, Op } from '../src/platform/op.ts';
-import { OpResponse, readResponse, Section } from '../src/protocol/binary/response.ts';
+import { Event, OpResponse, readResponse, Section } from '../src/protocol/binary/response.ts';
 import { GrowingBytes } from '../src/protocol/bytes.ts';
 import { writeRequest } from '../loadtest/frames/write-request.ts';
 
@@ -137,6 +137,8 @@ export interface BinaryRequest {
   readonly owner?: string;
   readonly fencingToken?: number;
   readonly flags?: number;
+  /** Marks a release as early, which needs the protocol v1.1 or later. It is called at the event `released`. */
+  readonly onReleased?: () => void;
 }
 
 /** The fields of a response that tests use. */
@@ -170,6 +172,7 @@ export class CutError extends Error {
 interface Waiting {
   resolve(response: BinaryResponse): void;
   reject(error: Error): void;
+  readonly onReleased: (() => void) | undefined;
 }
 
 export class BinarySocket {
@@ -217,7 +220,10 @@ export class BinarySocket {
     const responses = requests.map((request) => {
       const id = this.next++;
       writeRequest(frame, opOf(request, id));
-      return new Promise<BinaryResponse>((resolve, reject) => this.waiting.set(id, { resolve, reject }));
+      const { onReleased } = request;
+      return new Promise<BinaryResponse>((resolve, reject) =>
+        this.waiting.set(id, { resolve, reject, onReleased }),
+      );
     });
     const all = Promise.all(responses);
     this.socket.send(frame.bytes.slice(0, frame.length));
@@ -233,7 +239,13 @@ export class BinarySocket {
     const response = new OpResponse();
     for (let at = 0; at < data.length;) {
       at = readResponse({ bytes: data, view, length: data.length }, at, response);
-      this.waiting.get(response.id)?.resolve(taken(response));
+      const waiting = this.waiting.get(response.id);
+      // Without the mark, that event is a wrong response, which the test must see.
+      if (response.status === Event.released && waiting?.onReleased) {
+        waiting.onReleased();
+        continue;
+      }
+      waiting?.resolve(taken(response));
       this.waiting.delete(response.id);
     }
   }
@@ -249,6 +261,7 @@ function opOf(request: BinaryRequest, id: number): Op {
   op.flags = request.flags ?? 0;
   op.ttlMs = request.ttlMs ?? 0;
   op.argument = request.fencingToken ?? 0;
+  if (request.onReleased) op.isEarly = true;
   op.bytes = Buffer.concat([name, token, owner]);
   op.keyLength = name.length;
   op.tokenAt = name.length;

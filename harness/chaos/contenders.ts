@@ -3,6 +3,9 @@
  * like a careful client: it retries a request with an unknown outcome with the same token.
  *
  *   idle ─acquire─► held ─hold, sometimes renew─► released ─► idle
+ *
+ * Half of the releases are marked as early. Their client goes on at the event `released`, often with the same lock,
+ * and retries the release in the background until its outcome is known.
  */
 import { randomBytes } from 'node:crypto';
 import { CutError, type BinaryResponse, type BinaryRequest } from '../sockets.ts';
@@ -27,6 +30,9 @@ export interface ContenderSettings {
 
 const RETRY_MS = 50;
 const GIVE_UP_MS = 120_000;
+const EARLY_SHARE = 0.5;
+/** Of the early releases, after which the client acquires the same lock at once. */
+const AGAIN_SHARE = 0.3;
 
 interface Settled {
   readonly response: BinaryResponse;
@@ -34,6 +40,9 @@ interface Settled {
   readonly sentAt: number;
   readonly attempts: number;
 }
+
+/** How a turn ended: `released early` while the outcome of its release is still open. */
+type End = 'settled' | 'released early';
 
 export class Contenders {
   readonly held: Held[] = [];
@@ -48,6 +57,8 @@ export class Contenders {
   private readonly settings: ContenderSettings;
   private readonly lines: Line[];
   private readonly clients: Promise<void>[] = [];
+  /** The releases whose outcome is not known yet. */
+  private readonly releases = new Set<Promise<void>>();
   private stopped = false;
 
   constructor(settings: ContenderSettings) {
@@ -57,6 +68,11 @@ export class Contenders {
       const where = (tries: number): string => wsUrl(socket, tries);
       return new Line({ ...settings, wsUrl: where });
     });
+  }
+
+  /** The number of releases that have got the event `released`. */
+  get earlyReleases(): number {
+    return this.history.filter(({ releasedAt }) => releasedAt > 0).length;
   }
 
   start(): void {
@@ -70,6 +86,7 @@ export class Contenders {
   async stop(): Promise<void> {
     this.stopped = true;
     await Promise.all(this.clients);
+    await Promise.all(this.releases);
     await Promise.all(this.lines.map((line) => line.close()));
   }
 
@@ -80,7 +97,9 @@ export class Contenders {
     while (!this.stopped) {
       const name = random.pick(names);
       try {
-        await this.once(line, client, name, random);
+        let end: End;
+        do end = await this.once(line, client, name, random);
+        while (end === 'released early' && !this.stopped && random.chance(AGAIN_SHARE));
       } catch (error) {
         this.wrong.push(`${client}: ${String(error)}`);
         return;
@@ -89,7 +108,7 @@ export class Contenders {
     }
   }
 
-  private async once(line: Line, client: string, name: string, random: Random): Promise<void> {
+  private async once(line: Line, client: string, name: string, random: Random): Promise<End> {
     const token = randomBytes(16);
     const askedAt = performance.now();
     const { response, sentAt, attempts } = await this.settle(line, {
@@ -101,14 +120,14 @@ export class Contenders {
     });
     const grantedAt = performance.now();
     this.statuses.set(response.status, (this.statuses.get(response.status) ?? 0) + 1);
-    if (response.status === 409 || response.status === 503) return;
+    if (response.status === 409 || response.status === 503) return 'settled';
     // The first attempt was granted, and its claim ended while the client was disconnected.
-    if (response.status === 410 && attempts > 1) return;
+    if (response.status === 410 && attempts > 1) return 'settled';
     if (response.status !== 201 && !(response.status === 200 && attempts > 1)) {
       this.wrong.push(
         `${client}: acquire of ${name} returned ${response.status} at attempt ${attempts}: ${response.detail}`,
       );
-      return;
+      return 'settled';
     }
     let deadline = sentAt + response.waitedMs + response.expiresInMs;
     await pause(random.between(0, random.chance(0.1) ? 300 : 10));
@@ -117,7 +136,16 @@ export class Contenders {
     const releasedAt = performance.now();
     const believedUntil = Math.min(releasedAt, deadline);
     this.held.push({ name, client, fencingToken: response.fencingToken, askedAt, grantedAt, believedUntil });
-    await this.release(line, client, name, token, deadline);
+    const { promise: goesOn, resolve: goOn } = Promise.withResolvers<End>();
+    const mark = random.chance(EARLY_SHARE) && { onReleased: () => goOn('released early') };
+    const releasing = this.release(line, client, { op: 'release', name, token, ...mark }, deadline)
+      .catch((error: unknown) => void this.wrong.push(`${client}: ${String(error)}`))
+      .finally(() => {
+        this.releases.delete(releasing);
+        goOn('settled');
+      });
+    this.releases.add(releasing);
+    return goesOn;
   }
 
   /** Renews a claim. A renewal in time must succeed: an acknowledged lock is never lost. */
@@ -142,17 +170,11 @@ export class Contenders {
     return Math.min(deadline, sentAt);
   }
 
-  private async release(
-    line: Line,
-    client: string,
-    name: string,
-    token: Buffer,
-    deadline: number,
-  ): Promise<void> {
-    const { response, attempts } = await this.settle(line, { op: 'release', name, token });
+  private async release(line: Line, client: string, request: BinaryRequest, deadline: number): Promise<void> {
+    const { response, attempts } = await this.settle(line, request);
     if (response.status === 204 || response.status === 503) return;
     if (response.status === 410 && (attempts > 1 || performance.now() > deadline)) return;
-    this.wrong.push(`${client}: release of ${name} returned ${response.status}`);
+    this.wrong.push(`${client}: release of ${request.name} returned ${response.status}`);
   }
 
   /** Retries a request until its outcome is known. */
@@ -160,17 +182,23 @@ export class Contenders {
     const startedAt = performance.now();
     for (let attempts = 1; ; attempts++) {
       const sentAt = performance.now();
+      const times = { sentAt, releasedAt: 0 };
+      const onReleased = (): void => {
+        times.releasedAt = performance.now();
+        request.onReleased!();
+      };
       try {
-        const { response } = await line.ask(request);
-        this.history.push(attemptOf(request, sentAt, response));
+        const { response } = await line.ask({ ...request, ...(request.onReleased && { onReleased }) });
+        this.history.push(attemptOf(request, times, response));
         if (response.status !== 504) {
           this.longestMs = Math.max(this.longestMs, performance.now() - startedAt);
           // A 503 is the response to this attempt only; an earlier one may have taken effect.
-          if (response.status !== 503 || attempts === 1) return { response, sentAt, attempts };
+          const isOver = response.status !== 503 || (attempts === 1 && times.releasedAt === 0);
+          if (isOver) return { response, sentAt, attempts };
         }
       } catch (error) {
         if (!(error instanceof CutError)) throw error;
-        this.history.push(attemptOf(request, sentAt));
+        this.history.push(attemptOf(request, times));
       }
       if (performance.now() - startedAt > GIVE_UP_MS)
         throw new Error(`${request.op} of ${request.name} was never settled`);

@@ -9,6 +9,8 @@ import { BinarySocket, type BinaryResponse, type BinaryRequest } from '../socket
 import { CODES } from '../../src/platform/errors.ts';
 import { pause } from '../servers/holdfast.ts';
 
+/** The oldest version with early releases. */
+const PROTOCOL = 'holdfast.v1.1.bin';
 const RECONNECT_MS = 50;
 const GIVE_UP_MS = 30_000;
 
@@ -84,7 +86,7 @@ export class Line {
     for (let tries = 0; ; tries++) {
       const url = this.settings.wsUrl(tries);
       try {
-        const socket = await BinarySocket.open(url, this.settings.headers);
+        const socket = await BinarySocket.open(url, this.settings.headers, PROTOCOL);
         this.url = url;
         return socket;
       } catch (error) {

@@ -17,10 +17,19 @@ export interface Attempt {
   readonly fencingToken: number;
   /** Until when the response promises the claim to its client. 0 if it promises nothing. */
   readonly promisedUntil: number;
+  /** The TTL of the claim that the response grants or renews. Otherwise 0. */
+  readonly ttlMs: number;
+  /** When an early release got the event `released`, before it ended with `status`. Otherwise 0. */
+  readonly releasedAt: number;
 }
 
 /** Describes an attempt that has just ended, with or without a response. */
-export function attemptOf(request: BinaryRequest, sentAt: number, response?: BinaryResponse): Attempt {
+export function attemptOf(
+  request: BinaryRequest,
+  times: Pick<Attempt, 'sentAt' | 'releasedAt'>,
+  response?: BinaryResponse,
+): Attempt {
+  const { sentAt, releasedAt } = times;
   const hasClaim = response?.status === 200 || response?.status === 201;
   return {
     op: request.op,
@@ -31,5 +40,7 @@ export function attemptOf(request: BinaryRequest, sentAt: number, response?: Bin
     status: response?.status ?? STATUS_UNKNOWN,
     fencingToken: hasClaim || response?.status === 409 ? response.fencingToken : 0,
     promisedUntil: hasClaim ? sentAt + response.waitedMs + response.expiresInMs : 0,
+    ttlMs: hasClaim ? response.ttlMs : 0,
+    releasedAt,
   };
 }

@@ -22,6 +22,13 @@ type attempt struct {
 	Status        int
 	FencingToken  uint64
 	PromisedUntil float64
+	TTLMs         float64
+	ReleasedAt    float64
+}
+
+// Reports whether the attempt is a release that was reported before its commit.
+func (a attempt) isEarly() bool {
+	return a.ReleasedAt > 0
 }
 
 const (
@@ -36,6 +43,9 @@ const (
 	nobody = ""
 	// The holder of a claim whose client has not learned of the grant.
 	unnamed = "?"
+
+	// The release of a claim with a longer TTL is never early.
+	earlyTTLMsMax = 60_000
 )
 
 // An exclusive lock with fencing tokens.
@@ -43,12 +53,18 @@ const (
 // An attempt with an unknown outcome may take effect at any time after it was sent, or never. As an
 // operation that never returns, each one would double the search. So it is an instant at which the
 // state records that its effect is possible from now on.
+//
+// An early release gets an event first, at which its client goes on. If it is then confirmed, it took
+// effect before that event, so no later request sees its claim. Otherwise the event promises nothing: the
+// release counts like any other with its final status, and the lock may be freed late.
 type lock struct {
 	holder string
 	// That of the latest grant, also after its claim has ended.
 	fencingToken uint64
 	// The claim may end by itself from this time on.
 	promisedUntil float64
+	// The claim's TTL, or 0 while its client has not learned of the grant.
+	ttlMs float64
 	// How many grants may still come from acquires with an unknown outcome.
 	unknownAcquires int
 }
@@ -60,7 +76,7 @@ func (l lock) mayBeFree(a attempt) bool {
 
 func (l lock) grant(holder string, a attempt) (bool, lock) {
 	return l.mayBeFree(a) && a.FencingToken > l.fencingToken,
-		lock{holder, a.FencingToken, a.PromisedUntil, l.unknownAcquires}
+		lock{holder, a.FencingToken, a.PromisedUntil, a.TTLMs, l.unknownAcquires}
 }
 
 // Makes the claim that a response shows the current one. If it is new, an unknown acquire has made it.
@@ -76,6 +92,8 @@ func (l lock) reveal(a attempt) (bool, lock) {
 func (l lock) step(a attempt) (bool, lock) {
 	isHolder := l.holder == a.LockToken
 	switch {
+	case a.isEarly() && (a.Op != "release" || a.Status == statusNotHeld || isHolder && l.ttlMs > earlyTTLMsMax):
+		return false, l
 	case a.Status == statusRejected:
 		return true, l
 	case a.Status == statusUnknown:
@@ -100,10 +118,10 @@ func (l lock) step(a attempt) (bool, lock) {
 		// A retry has found that an earlier attempt was granted.
 		ok, next := l.reveal(a)
 		ok = ok && (next.holder == unnamed || next.holder == a.LockToken)
-		next.holder, next.promisedUntil = a.LockToken, a.PromisedUntil
+		next.holder, next.promisedUntil, next.ttlMs = a.LockToken, a.PromisedUntil, a.TTLMs
 		return ok, next
 	case a.Op == "renew" && a.Status == statusOK:
-		l.promisedUntil = a.PromisedUntil
+		l.promisedUntil, l.ttlMs = a.PromisedUntil, a.TTLMs
 		return isHolder && l.fencingToken == a.FencingToken, l
 	case a.Op == "release" && a.Status == statusReleased:
 		l.holder = nobody
@@ -121,6 +139,8 @@ func operationOf(a attempt) porcupine.Operation {
 	endedAt := a.EndedAt
 	if a.Status == statusUnknown {
 		endedAt = a.SentAt
+	} else if a.isEarly() && a.Status == statusReleased {
+		endedAt = a.ReleasedAt
 	}
 	return porcupine.Operation{Input: a, Call: int64(a.SentAt * 1e6), Return: int64(endedAt * 1e6)}
 }

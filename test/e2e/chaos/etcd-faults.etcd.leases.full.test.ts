@@ -143,6 +143,7 @@ describe.skipIf(etcdMissing)('one of two shards', () => {
     await contenders.stop();
     expect(contenders.wrong.slice(0, 5)).toEqual([]);
     expect(checkClaims(contenders.held).slice(0, 5)).toEqual([]);
+    expect(contenders.earlyReleases).toBeGreaterThan(0);
     expect(await checkLinearizable(contenders.history)).toEqual([]);
   });
 });

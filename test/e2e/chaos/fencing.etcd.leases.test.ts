@@ -285,9 +285,10 @@ describe.skipIf(etcdMissing)('an owner that stalled', () => {
     },
   );
 
-  /** Checks that the contenders saw no violation and had at least this many claims. */
+  /** Checks that the contenders saw no violation and had at least this many claims, some released early. */
   async function expectSound(claims: number): Promise<void> {
     await until(() => (contenders?.held.length ?? 0) >= claims);
+    if (claims > 0) await until(() => contenders!.earlyReleases > 0);
     await contenders?.stop();
     const { wrong, held } = contenders ?? { wrong: [], held: [] };
     expect([...wrong, ...checkClaims(held)].slice(0, 5)).toEqual([]);

@@ -54,6 +54,7 @@ describe.skipIf(etcdMissing)('three processes on two shards of three members', (
     reports.push(...faults.reports);
     console.log(faultTable(reports, ['p0', 'p1', 'p2']));
     expect(faults.claims).toBeGreaterThan(1_000);
+    expect(faults.contenders.earlyReleases).toBeGreaterThan(0);
     expect(await checkLinearizable(faults.contenders.history)).toEqual([]);
   }, PROVISION_MS);
 
