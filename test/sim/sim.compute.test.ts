@@ -21,7 +21,7 @@ const QUICK_RUNS: readonly [ProfileName, Features][] = [
   ['kills', ['codecs', 'gateways', 'jobs', 'earlyReleases']],
   ['waits', ['codecs', 'namespaces', 'quotas', 'standby', 'gateways', 'aborts', 'jobs']],
   ['homes', ['codecs', 'audit', 'shardOrder', 'wideSessions']],
-  ['moves', ['codecs', 'gateways', 'storedKeys', 'diagnosis']],
+  ['moves', ['codecs', 'places', 'gateways', 'storedKeys', 'diagnosis']],
 ];
 
 if (env.HOLDFAST_SIM_SEED === undefined) {

@@ -184,13 +184,19 @@ export class ClusterView {
   problems(view = this.view(NO_GATEWAYS)): ClusterProblem[] {
     const { routing } = this;
     let orphaned = 0;
+    // With places, most slot numbers are not in use.
+    let slots = 0;
     for (let slot = 0; slot < routing.slots; slot++) {
+      if (routing.hasSlot(slot)) slots++;
       const term = routing.map.at(slot);
       // A worker of this process serves its new slots before the map shows that.
       if (term !== undefined && term.info === undefined && routing.workerOf(slot) === NOBODY) orphaned++;
     }
     const counts = { orphaned, paused: this.sources.pausedMoves() };
-    return merged([...(this.sources.diagnosis()?.problems() ?? []), ...problemsIn(view, counts)]);
+    return merged([
+      ...(this.sources.diagnosis()?.problems() ?? []),
+      ...problemsIn({ ...view, slots }, counts),
+    ]);
   }
 
   shardStates(): Pick<Shard, 'name' | 'state' | 'detail'>[] {
