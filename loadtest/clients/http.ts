@@ -8,7 +8,7 @@ import { type buildConnector, Client, type Dispatcher } from 'undici';
 import { tokenText, type Call, type OnResponse, type Transport } from './call.ts';
 import { acquireFields, recordResponse } from './json.ts';
 import { openTunnel, proxyFor } from '../../src/client/transport/node/forward-proxy.ts';
-import { fieldsOf, headersOf, type Server } from '../transport/target.ts';
+import { fieldsOf, headersOf, type Server, tlsOptions } from '../transport/target.ts';
 
 /** The response timeout, longer than the longest allowed wait. */
 const RESPONSE_MS = 320_000;
@@ -72,13 +72,18 @@ export class HttpTransport implements Transport {
 function newClient(url: URL, pipelining: number): Client {
   const times = { headersTimeout: RESPONSE_MS, bodyTimeout: RESPONSE_MS, keepAliveTimeout: RESPONSE_MS };
   const proxy = proxyFor(url);
-  const connect: buildConnector.connector = (_, connected) =>
-    void openTunnel(proxy!, url, AbortSignal.timeout(RESPONSE_MS)).then(
+  const tunnel: buildConnector.connector = (_, connected) =>
+    void openTunnel(proxy!, url, AbortSignal.timeout(RESPONSE_MS), tlsOptions()).then(
       (socket) => connected(null, socket),
       (error: Error) => connected(error, null),
     );
   // HTTP/2, which a balancer may offer, would change what a connection and its pipelining mean.
-  return new Client(url.origin, { pipelining, allowH2: false, ...times, ...(proxy && { connect }) });
+  return new Client(url.origin, {
+    pipelining,
+    allowH2: false,
+    ...times,
+    connect: proxy ? tunnel : tlsOptions(),
+  });
 }
 
 class ResponseHandler implements Dispatcher.DispatchHandler {

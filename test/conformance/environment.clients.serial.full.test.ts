@@ -265,6 +265,7 @@ describe('the commands', () => {
     'wait',
     'shards status',
     'load --rate 10 --seconds 1 --warmup 0 --processes 2',
+    'load --rate 10 --seconds 1 --warmup 0 --protocol http --sockets 2',
   ])('%s trusts an issuing CA, and names the variable of a rejected key', async (words) => {
     const command = [...HOLDFAST, ...words.split(' ')];
     await play(command, 'HOLDFAST_CA', { value: '{issuing}' });
