@@ -17,8 +17,9 @@ export function baseOfChange(root = ROOT, named = process.env['HOLDFAST_CI_SINCE
     console.log(`HOLDFAST_CI_SINCE: there is no commit ${named}, so the change starts at the latest release`);
     return LATEST_RELEASE;
   }
-  const history = git(root, 'rev-list', '--first-parent', '--boundary', 'HEAD', '--not', '--remotes');
-  return /^-(\w+)/m.exec(history)?.[1] ?? LATEST_RELEASE;
+  // Each line has a commit and its parents. Without any remote, the last line is the first commit, which has none.
+  const history = git(root, 'rev-list', '--first-parent', '--parents', 'HEAD', '--not', '--remotes');
+  return history.split('\n').at(-1)!.split(' ')[1] ?? LATEST_RELEASE;
 }
 
 /** Returns the paths that are not committed, and then those of each commit, newest first. A move has two paths. */

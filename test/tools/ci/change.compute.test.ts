@@ -12,10 +12,11 @@ let root: string;
 const git = (...args: string[]): string => execFileSync('git', args, { cwd: root, encoding: 'utf8' }).trim();
 const write = (name: string, text = name): void => writeFileSync(join(root, name), text);
 
+const AUTHOR = ['-c', 'user.name=a', '-c', 'user.email=a@example.com', '-c', 'commit.gpgSign=false'];
+
 function commit(): string {
-  const settings = ['user.name=a', 'user.email=a@example.com', 'commit.gpgSign=false'];
   git('add', '--all');
-  git(...settings.flatMap((setting) => ['-c', setting]), 'commit', '--allow-empty', '--message=a');
+  git(...AUTHOR, 'commit', '--allow-empty', '--message=a');
   return git('rev-parse', 'HEAD');
 }
 
@@ -32,6 +33,19 @@ test('a change is what no remote has yet, or else everything since the latest re
   expect(baseOfChange(root, '')).toBe(first);
   git('update-ref', 'refs/remotes/origin/main', third);
   expect(baseOfChange(root, '')).toBe(LATEST_RELEASE);
+});
+
+test('a merged branch is part of the change, and not its base', () => {
+  const first = commit();
+  git('checkout', '--quiet', '-b', 'side');
+  write('side');
+  commit();
+  git('checkout', '--quiet', '-');
+  git(...AUTHOR, 'merge', '--quiet', '--no-ff', '--message=a', 'side');
+  expect(baseOfChange(root, '')).toBe(LATEST_RELEASE);
+  git('update-ref', 'refs/remotes/origin/main', first);
+  expect(baseOfChange(root, '')).toBe(first);
+  expect(changedPaths(first, root).flat()).toEqual(['side']);
 });
 
 test('a named base counts if it exists', () => {
