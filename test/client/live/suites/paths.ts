@@ -32,7 +32,8 @@ describe.concurrent('behind a proxy', () => {
     ['blocked/', 'blocked', (path) => (path.includes('%2F') ? NO_ROUTE : path)],
   ])('no call for %s acts on %s', async ([name, otherName, proxy]) => {
     await using holdfast = clientBehind(proxy);
-    const [lock, other] = await holdfast.acquireAll([name, otherName]);
+    await using locks = await holdfast.acquireAll([name, otherName]);
+    const [lock, other] = locks;
     await expect(holdfast.acquire(name, { waitMs: 1_000 })).rejects.toMatchObject(CHANGED);
     await expect(holdfast.forceRelease(name, { reason: 'test' })).rejects.toMatchObject(CHANGED);
     const { value } = await holdfast.watch(name).next();
@@ -56,7 +57,7 @@ describe.concurrent('behind a proxy', () => {
     await using holdfast = clientBehind((path) => (left-- > 0 ? NO_ROUTE : path));
     await holdfast.get('a');
     left = count;
-    await holdfast.elect(`restart/${count}`);
+    await (await holdfast.elect(`restart/${count}`)).release();
   });
 
   test('an invalid name is not blamed on the proxy', async () => {
