@@ -42,8 +42,8 @@ function shell(heading: string): Started {
   return new Started(live.server.url, ['-c', script], 'sh');
 }
 
-function program(name: string): Started {
-  return new Started(live.server.url, ['-c', `cd '${folder}'; exec '${process.execPath}' ${name}`], 'sh');
+function program(name: string, url = live.server.url): Started {
+  return new Started(url, ['-c', `cd '${folder}'; exec '${process.execPath}' ${name}`], 'sh');
 }
 
 function script(name: string, text: string): void {
@@ -108,9 +108,9 @@ it.for([
     await own.start();
     context.onTestFinished(() => own.stop());
     for (const empty of ['log', 'jobs/slow', 'jobs/then']) writeFileSync(file(empty), '');
-    const code = readFileSync(file(`${name}.js`), 'utf8').replace(live.server.url, own.server.url);
+    const code = readFileSync(file(`${name}.js`), 'utf8');
     writeFileSync(file('service.js'), code.replace(/^(for|try) /m, `${OTHER_WORK}$&`));
-    const service = program('service.js');
+    const service = program('service.js', own.server.url);
     await service.waitForOutput(/working/);
     await until(() => linesOf('log')[0] !== '');
     await own.server.kill();
