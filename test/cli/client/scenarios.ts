@@ -29,7 +29,7 @@ const SCENARIOS: readonly Scenario[] = [
   [
     'file descriptors, with both ends of a pipe',
     // An import of node:tls makes another thread open the file of certificates, which must not pass for the caller's.
-    String.raw`node -p 'tls.rootCertificates.join("\n").concat("\n").repeat(5)' >ca.pem
+    String.raw`node -p 'tls.rootCertificates.join("\n").concat("\n").repeat(20)' >ca.pem
     export NODE_EXTRA_CA_CERTS=ca.pem
     echo sesame >secret
     : | { exec 4<&0 5>/dev/stdin; $RUN sh -c 'ls -U /proc/$$/fd; cat <&3' 3<secret 7</dev/null 9>log; true; } | cat`,

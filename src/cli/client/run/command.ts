@@ -41,6 +41,8 @@ export class Command {
     this.inheritance = inheritance;
     this.ready = this.startThread();
     this.usesShell = canUseShell(inheritance.words);
+    // Node reads further authorities in a thread, whose open file the command would inherit. This waits for it.
+    process.getBuiltinModule('node:tls').getCACertificates();
   }
 
   private async startThread(): Promise<void> {
